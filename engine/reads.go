@@ -44,6 +44,15 @@ func (s *Store) exceedsBlockCache() bool {
 // it is too rare for readMonitor to notice, like the false positives of filters during a load.
 func (s *Store) exceedsPageCache() bool { return s.tables != nil && s.tables.DirectBytes() > 0 }
 
+// UncachedFileBytes returns the size of the store's files beyond Options.BufferedBytes, or 0 if
+// that is not a size. For the server.
+func (s *Store) UncachedFileBytes() int64 {
+	if s.tables == nil || s.o.BufferedBytes <= 0 {
+		return 0
+	}
+	return max(s.tables.Stats().FileBytes-s.o.BufferedBytes, 0)
+}
+
 // tableReader returns the reader that the transaction uses until it ends.
 func (t *Txn) tableReader() *tables.Reader {
 	if t.reader == nil {

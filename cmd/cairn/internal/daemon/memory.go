@@ -158,3 +158,11 @@ func planMemory(conf *config.Config, m machine, o *engine.Options) (heapLimit fu
 		return cmp.Or(configuredHeapLimit(conf, m), min(heap+indexBytes, maxHeap))
 	}
 }
+
+// NeedsPageCache reports whether a smaller heap would save many disk reads. That is not so if the
+// store's files fit into the page cache anyway, or if most of them never will.
+func (d *Daemon) NeedsPageCache() bool {
+	_, ceiling := nodeMemory(d.conf, machineMemory())
+	uncached := d.Store().UncachedFileBytes()
+	return uncached > 0 && uncached <= ceiling
+}

@@ -29,6 +29,7 @@ func (s *supervisor) Recovering(phase string, done, total uint64) {
 
 func (s *supervisor) Opened(d *daemon.Daemon) (closing func()) {
 	s.node = d
+	stopGCTuner := tuning.StartGCTuner(d.NeedsPageCache)
 	stopTuner := tuning.StartProcsTuner(s.conf, d.Store)
 	stopPrefaulter := tuning.StartPrefaulter(d.Store)
 	pidFile := s.conf.PidFile()
@@ -43,6 +44,7 @@ func (s *supervisor) Opened(d *daemon.Daemon) (closing func()) {
 		removePID()
 		stopPrefaulter()
 		stopTuner()
+		stopGCTuner()
 	}
 }
 

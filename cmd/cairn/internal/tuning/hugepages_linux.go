@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"math"
 	"os"
-	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
 	"sync"
@@ -64,15 +63,14 @@ func mayReserve() bool {
 
 // onLargeHeap calls fn after the first garbage collection whose heap goal exceeds smallHeap.
 func onLargeHeap(fn func()) {
-	collected := new([64]byte)
-	runtime.AddCleanup(collected, func(fn func()) {
+	afterCollection(func() {
 		goal := []metrics.Sample{{Name: "/gc/heap/goal:bytes"}}
 		if metrics.Read(goal); goal[0].Value.Uint64() > smallHeap {
 			go fn()
 		} else {
 			onLargeHeap(fn)
 		}
-	}, fn)
+	})
 }
 
 // collapse replaces the heap's existing small pages with huge pages, because the runtime reuses

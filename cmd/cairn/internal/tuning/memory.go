@@ -13,10 +13,6 @@ import (
 	"github.com/KimMachineGun/automemlimit/memlimit"
 )
 
-// gcPercent lets a small heap grow between collections. For a large heap, the memory limit takes
-// over.
-const gcPercent = 200
-
 // PhysicalMemory returns the machine's memory in bytes, or 0 if unknown.
 func PhysicalMemory() int64 { return minMemory(memlimit.FromSystem) }
 
@@ -46,7 +42,7 @@ func RuntimeMemory() int64 {
 	return int64(samples[0].Value.Uint64() - samples[1].Value.Uint64())
 }
 
-// heapLimitMu serializes changes of the heap limit, which reserve lifts temporarily.
+// heapLimitMu serializes changes of the heap limit and of GOGC, which reserve lifts temporarily.
 var heapLimitMu sync.Mutex
 
 // SetHeapLimit sets the runtime's soft memory limit. The caches are mostly on the heap, which could
@@ -57,13 +53,5 @@ func SetHeapLimit(bytes int64) {
 	defer heapLimitMu.Unlock()
 	if os.Getenv("GOMEMLIMIT") == "" {
 		debug.SetMemoryLimit(bytes)
-	}
-}
-
-// SetGCPercent makes collections of a small heap less frequent. The GOGC environment variable takes
-// precedence.
-func SetGCPercent() {
-	if os.Getenv("GOGC") == "" {
-		debug.SetGCPercent(gcPercent)
 	}
 }
