@@ -241,7 +241,9 @@ func (x *executor) putBack(c *conn, v verdict) verdict {
 	c.reader.Unread()
 	c.more = true
 	if v != cold && !x.collided { // the wait may be long, and these buffers are not accounted for
-		c.fetches.Discard()
+		if c.fetches.Discard(); c.attempts > 0 {
+			c.ShrinkOutput()
+		}
 	}
 	if x.collided {
 		return x.afterCollision(c)

@@ -81,8 +81,8 @@ func (c *Ctx) endMetering(undo *undoPoint) {
 	}
 	neededBytes, mode := c.Memory.End()
 	if c.Txn != nil && c.Txn.Interrupted() {
-		c.rollBack(undo)
 		c.outcome = Interrupted
+		c.rollBack(undo)
 	}
 	if neededBytes == 0 || c.outcome != Replied {
 		return
@@ -110,7 +110,15 @@ func (c *Ctx) rollBack(undo *undoPoint) {
 	c.Messages.Rollback(undo.messages)
 	c.DB = undo.db
 	c.PublishState()
-	if c.Out.Buf = c.Out.Buf[:undo.reply]; cap(c.Out.Buf) > 2*undo.reply+budget.Small {
-		c.Out.Buf = bytes.Clone(c.Out.Buf)
+	c.Out.Buf = c.Out.Buf[:undo.reply]
+	if c.outcome != Interrupted { // the next attempt needs the buffer
+		c.ShrinkOutput()
+	}
+}
+
+// ShrinkOutput frees the part of the reply buffer that a discarded reply has taken.
+func (s *Session) ShrinkOutput() {
+	if cap(s.Out.Buf) > 2*len(s.Out.Buf)+budget.Small {
+		s.Out.Buf = bytes.Clone(s.Out.Buf)
 	}
 }

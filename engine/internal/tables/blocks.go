@@ -180,8 +180,12 @@ type dataBlock struct {
 func (b *dataBlock) init(data []byte) {
 	var columns colblk.BlockDecoder
 	columns.Init(data, dataHeaderLen)
-	b.keys, b.trailers = columns.PrefixBytes(columnKey), columns.Uints(columnTrailer)
-	b.values, b.external = columns.RawBytes(columnValue), columns.Bitmap(columnIsExternal)
+	// The decoder's own methods would move it to the heap.
+	rows := columns.Rows()
+	b.keys = colblk.DecodeColumn(&columns, columnKey, rows, colblk.DataTypePrefixBytes, colblk.DecodePrefixBytes)
+	b.trailers = colblk.DecodeColumn(&columns, columnTrailer, rows, colblk.DataTypeUint, colblk.DecodeUnsafeUints)
+	b.values = colblk.DecodeColumn(&columns, columnValue, rows, colblk.DataTypeBytes, colblk.DecodeRawBytes)
+	b.external = colblk.DecodeColumn(&columns, columnIsExternal, rows, colblk.DataTypeBool, colblk.DecodeBitmap)
 }
 
 func (b *dataBlock) entry(row int) entry {
@@ -209,7 +213,7 @@ func blobValue(data []byte, row int) (value []byte, found bool) {
 	if row >= columns.Rows() {
 		return nil, false
 	}
-	values := columns.RawBytes(columnBlobValue)
+	values := colblk.DecodeColumn(&columns, columnBlobValue, columns.Rows(), colblk.DataTypeBytes, colblk.DecodeRawBytes)
 	return values.At(row), true
 }
 
