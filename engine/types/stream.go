@@ -398,6 +398,18 @@ func (s *Stream) expectDrops(n int64) error {
 	return err
 }
 
+// expectMoreDrops is called with the running count n of the entries that a command removes from the
+// stream, or from some groups. Their total is not known, so it prepares for a few at a time. The
+// stream must be saved afterwards.
+func (s *Stream) expectMoreDrops(n, groups int) error {
+	const step = 64
+	if n%step != 0 {
+		return nil
+	}
+	// Each has a sub-key and a node, and up to two sub-keys in each group.
+	return s.expectDrops(step * int64(2+2*groups))
+}
+
 // prefersRange reports whether to delete n consecutive sub-keys with a range deletion.
 func (s *Stream) prefersRange(n uint64) bool {
 	return n >= minStreamRangeDelete || !s.txn.DeletesFit(deletesOf(int64(n), streamSubLen))

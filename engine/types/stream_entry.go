@@ -216,8 +216,12 @@ func (s *Stream) Delete(ids []StreamID) (deleted int, err error) {
 		if err != nil {
 			return deleted, err
 		}
-		if ok {
-			deleted++
+		if !ok {
+			continue
+		}
+		deleted++
+		if err := s.expectMoreDrops(deleted, 0); err != nil {
+			return deleted, err
 		}
 	}
 	return deleted, d.end()

@@ -345,6 +345,9 @@ func (g *Group) Acknowledge(ids []StreamID) (n int, err error) {
 			return n, err
 		}
 		n++
+		if err := g.s.expectMoreDrops(n, 1); err != nil {
+			return n, err
+		}
 	}
 	return n, nil
 }

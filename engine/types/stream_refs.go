@@ -123,7 +123,10 @@ func (s *Stream) DeleteReferenced(ids []StreamID, references References, fn func
 		return err
 	}
 	d := deletion{s: s}
-	for _, id := range ids {
+	for i, id := range ids {
+		if err := s.expectMoreDrops(i+1, len(r.changed)); err != nil {
+			return err
+		}
 		_, there, err := s.entry(id)
 		if err != nil {
 			return err
@@ -160,7 +163,10 @@ func (s *Stream) AcknowledgeAndDelete(group []byte, ids []StreamID, references R
 	}
 	g := r.named(group)
 	d := deletion{s: s}
-	for _, id := range ids {
+	for i, id := range ids {
+		if err := s.expectMoreDrops(i+1, len(r.changed)); err != nil {
+			return err
+		}
 		ok := false
 		if g != nil {
 			if ok, err = r.acknowledge(g, id); err != nil {
@@ -266,15 +272,11 @@ func (s *Stream) trimUnreferenced(groups []*Group, to StreamID, limit uint64) (r
 	return s.Trim(Trim{ByID: true, MinID: to, Approximate: true, Limit: limit})
 }
 
-// trimEntry deletes a released entry. The number of entries that will follow is not known, so it
-// prepares for a few at a time.
+// trimEntry deletes a released entry.
 func (r *referrers) trimEntry(d *deletion, id StreamID) error {
-	const step = 64
-	if r.trimmed++; r.trimmed%step == 0 {
-		// Each has a sub-key and a node, and up to two sub-keys in each group.
-		if err := d.s.expectDrops(step * int64(2+2*len(r.changed))); err != nil {
-			return err
-		}
+	r.trimmed++
+	if err := d.s.expectMoreDrops(r.trimmed, len(r.changed)); err != nil {
+		return err
 	}
 	_, err := d.delete(id)
 	return err
