@@ -54,6 +54,6 @@ func TestJSONMemoryIsCharged(t *testing.T) {
 	t.Parallel()
 	array := "JSON.SET k $ [" + strings.Repeat("0,", 50_000) + "0]"
 	wantCharged(t, "JSON.CLEAR k $[*]", array)
-	wantCharged(t, "JSON.DEL k $[*]", array)
+	wantCharged(t, "JSON.DEL k $[::2]", array)
 	wantCharged(t, `JSON.SET missing $ "`+strings.Repeat("x", 2<<20)+`" XX`)
 }

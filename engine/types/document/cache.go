@@ -31,28 +31,20 @@ const (
 	pointReads = 16
 	// readBlock is the number of consecutive pages that one WalkSub reads.
 	readBlock = 8
-	// maxFreed is the number of freed pages that are collected before they are deleted.
-	maxFreed = 64 << 10
-	// minRangeDelete is the number of consecutive pages that justifies a range deletion.
-	minRangeDelete = 128
 )
 
 // pageCache is the part of a Document that is valid only for its current collection ID.
 type pageCache struct {
 	nextPage     uint64
 	clean, dirty map[uint64]*page // dirty takes precedence
-	freed        []freedPage
+	freed        freedPages
 	reads        int
 	indexDeletes int // see maxIndexDeletes
 
 	entries  map[string]uint64 // changed index entries, by sub-key: an ordinal, or deletedEntry
 	buffered int               // bytes in dirty and in the keys of entries
 	charged  int               // memory for dirty and entries that is charged to the transaction
-}
-
-type freedPage struct {
-	number uint64
-	index  bool // the page was the root of an object whose index is still stored
+	checked  int               // the value of charged at the last call of limitBuffers
 }
 
 func subKey(prefix byte, number uint64) []byte {
@@ -153,40 +145,4 @@ func (d *Document) discardDirty(number uint64) {
 		d.buffered -= len(p.stored)
 		delete(d.dirty, number)
 	}
-}
-
-// free deletes a page. If index is set, it also deletes any index entries of the object whose root
-// is that page.
-func (d *Document) free(p *page, index bool) {
-	d.count(-1, subKey(pagePrefix, p.number), p.stored)
-	d.discardDirty(p.number)
-	if d.freed = append(d.freed, freedPage{p.number, index}); len(d.freed) >= maxFreed {
-		d.flushFreed()
-	}
-}
-
-// flushFreed deletes the freed pages. A value that was written in one operation has consecutive
-// pages, so a few range deletions remove it. GetSub may still return sub-keys that a range deletion
-// has removed. That is harmless, because page numbers are never reused.
-func (d *Document) flushFreed() {
-	slices.SortFunc(d.freed, func(a, b freedPage) int { return cmp.Compare(a.number, b.number) })
-	slot, id := d.key.Slot, d.header.ID
-	for rest := d.freed; len(rest) > 0 && d.err == nil; {
-		from, n, index := rest[0].number, 0, false
-		for ; n < len(rest) && rest[n].number == from+uint64(n); n++ {
-			index = index || rest[n].index
-		}
-		if index {
-			d.fail(d.txn.DeleteSubRange(slot, id, subRange(indexPrefix, from, from+uint64(n))))
-		}
-		if n >= minRangeDelete {
-			d.fail(d.txn.DeleteSubRange(slot, id, subRange(pagePrefix, from, from+uint64(n))))
-		} else {
-			for _, p := range rest[:n] {
-				d.fail(d.txn.DeleteSub(slot, id, subKey(pagePrefix, p.number)))
-			}
-		}
-		rest = rest[n:]
-	}
-	d.freed = d.freed[:0]
 }

@@ -23,6 +23,7 @@ func (d *Document) edit(at json.Location, fn change) error {
 	}
 	d.setRoot(root)
 	d.changed = true
+	d.limitBuffers()
 	return d.err
 }
 
@@ -128,56 +129,73 @@ func memberAt(object json.Value, i int) json.Value {
 	return item(object, c.Step, c.Value)
 }
 
-// DeleteAll deletes the values at the given locations, and returns the number of values deleted.
-// All locations refer to the document as it was before the call. It skips duplicates, missing
-// values and values inside deleted ones. Steps into arrays must have no Name. DeleteAll modifies
-// the locations slice.
+// Span is the value at a location and, in an array, a number of the elements that follow it.
+type Span struct {
+	At        json.Location
+	Following int
+}
+
+// Absorb extends s to cover next and returns true, if next starts within s, lies inside one of its
+// values, or directly follows it in an array.
+func (s *Span) Absorb(next Span) bool {
+	last := len(s.At) - 1
+	if last < 0 {
+		return true
+	}
+	if len(next.At) <= last || !bytes.Equal(next.At[last].Name, s.At[last].Name) || !hasPrefix(next.At, s.At[:last]) {
+		return false
+	}
+	switch offset := next.At[last].Index - s.At[last].Index; {
+	case len(s.At[last].Name) > 0:
+	case s.At[last].Index < 0 || offset < 0 || offset > s.Following+1:
+		return false
+	case len(next.At) > len(s.At):
+		return offset <= s.Following
+	default:
+		s.Following = max(s.Following, offset+next.Following)
+	}
+	return true
+}
+
+// DeleteAll is DeleteSpans for single values.
 func (d *Document) DeleteAll(locations []json.Location) (deleted int, err error) {
-	slices.SortFunc(locations, compareLocations)
-	outermost := locations[:0]
-	for _, at := range locations {
-		if len(outermost) == 0 || !hasPrefix(at, outermost[len(outermost)-1]) {
-			outermost = append(outermost, at)
+	spans := make([]Span, len(locations))
+	for i, at := range locations {
+		spans[i].At = at
+	}
+	return d.DeleteSpans(spans)
+}
+
+// DeleteSpans deletes values, and returns their number. All spans refer to the document as it was
+// before the call. It skips duplicates, missing values and values inside deleted ones. Steps into
+// arrays must have no Name. DeleteSpans modifies the spans slice.
+func (d *Document) DeleteSpans(spans []Span) (deleted int, err error) {
+	slices.SortFunc(spans, func(a, b Span) int { return compareLocations(a.At, b.At) })
+	disjoint := spans[:0]
+	for _, s := range spans {
+		if len(disjoint) == 0 || !disjoint[len(disjoint)-1].Absorb(s) {
+			disjoint = append(disjoint, s)
 		}
 	}
-	// Deleting from the end keeps the indexes of the remaining locations valid.
-	for rest := outermost; len(rest) > 0; {
-		n := d.adjacentElements(rest)
-		if at := rest[len(rest)-n]; n > 1 {
-			from := at[len(at)-1].Index
-			err = d.DeleteRange(at[:len(at)-1], from, from+n)
-		} else {
-			err = d.Delete(at)
-		}
-		if err == nil {
+	// Deleting from the end keeps the indexes of the remaining spans valid.
+	for _, s := range slices.Backward(disjoint) {
+		if n, err := d.deleteSpan(s); err == nil {
 			deleted += n
 		} else if !errors.Is(err, ErrNotFound) {
 			return deleted, err
 		}
-		rest = rest[:len(rest)-n]
 	}
 	return deleted, nil
 }
 
-// adjacentElements returns the number of locations at the end of a sorted list that are consecutive
-// elements of one array. The result is at least 1.
-func (d *Document) adjacentElements(sorted []json.Location) int {
-	last := sorted[len(sorted)-1]
-	if len(last) == 0 || len(last[len(last)-1].Name) > 0 {
-		return 1
-	}
-	parent, index := last[:len(last)-1], last[len(last)-1].Index
-	n := 1
-	for ; n < len(sorted) && n <= index; n++ {
-		at := sorted[len(sorted)-1-n]
-		if len(at) != len(last) || !hasPrefix(at, parent) || at[len(at)-1].Index != index-n {
-			break
+func (d *Document) deleteSpan(s Span) (deleted int, err error) {
+	if last := len(s.At) - 1; s.Following > 0 && last >= 0 {
+		if parent, from := d.root.At(s.At[:last]), s.At[last].Index; parent.Kind() == json.Array && from < parent.Len() {
+			n := min(1+s.Following, parent.Len()-from)
+			return n, d.DeleteRange(s.At[:last], from, from+n)
 		}
 	}
-	if n > 1 && !d.root.At(parent).Index(index).Exists() {
-		return 1
-	}
-	return n
+	return 1, d.Delete(s.At)
 }
 
 func compareLocations(a, b json.Location) int {

@@ -48,18 +48,41 @@ func (d *Document) buffer(n int) {
 
 func (d *Document) refund() {
 	d.txn.Refund(d.charged)
-	d.charged = 0
+	d.charged, d.checked = 0, 0
 }
 
 // flush passes all changes of sub-keys to the transaction.
 func (d *Document) flush() {
-	if d.buffering() && d.shouldCopy() {
+	if d.buffering() && (d.mustCopy() || d.shouldCopy()) {
 		d.copyUnchanged()
 	}
+	d.flushBuffers()
+	d.flushFreed()
+}
+
+func (d *Document) flushBuffers() {
 	d.refund() // the transaction charges for the writes that replace the buffers
 	d.flushEntries()
 	d.flushPages()
-	d.flushFreed()
+}
+
+// limitBuffers continues on a copy of the document if the buffers are about to exhaust the memory.
+// It must be called between edits, because a copy omits an index only once its root is freed.
+func (d *Document) limitBuffers() {
+	if d.charged <= d.checked || d.err != nil {
+		return
+	}
+	if d.checked = d.charged; !d.txn.DeletesFit(engine.Deletes{Bytes: chargeStep}) && d.mustCopy() {
+		d.copyUnchanged()
+		d.flushBuffers()
+	}
+}
+
+// mustCopy reports whether the changes exceed the memory limit, and a copy is possible.
+func (d *Document) mustCopy() bool {
+	n := d.freed.deletions()
+	writes := engine.Deletes{Count: n + len(d.dirty) + len(d.entries), Bytes: n*prefixLen + d.buffered}
+	return commitMemory(writes.Count, writes.Bytes) >= chargeStep && d.txn.ShouldRebuild(d.key.Slot, d.storedID, d.header.Bytes, writes)
 }
 
 // shouldCopy reports whether an edit is large, and either costs more than a copy or may exceed the
@@ -79,10 +102,7 @@ func (d *Document) shouldCopy() bool {
 // copyUnchanged switches to a new collection ID, and copies the sub-keys that have been neither
 // changed nor deleted. The engine reclaims the old ID when the meta record is replaced.
 func (d *Document) copyUnchanged() {
-	freed := make(map[uint64]bool, len(d.freed))
-	for _, p := range d.freed {
-		freed[p.number] = true
-	}
+	freed := d.freed
 	d.freed = nil
 	d.header.ID, d.err = d.txn.NewID(d.key.Slot)
 	var batch [][2][]byte // WalkSub does not allow writes
@@ -109,8 +129,8 @@ func (d *Document) copyUnchanged() {
 
 // superseded reports whether a stored sub-key has been changed or deleted. Freeing the root of an
 // object also deletes its index.
-func (d *Document) superseded(sub []byte, freed map[uint64]bool) bool {
+func (d *Document) superseded(sub []byte, freed freedPages) bool {
 	number := binary.BigEndian.Uint64(sub[1:])
 	_, changed := d.entries[string(sub)]
-	return changed || freed[number] || sub[0] == pagePrefix && d.dirty[number] != nil
+	return changed || freed.has(number) || sub[0] == pagePrefix && d.dirty[number] != nil
 }

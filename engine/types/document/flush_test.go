@@ -47,6 +47,51 @@ func TestEditsThatCopy(t *testing.T) {
 	}
 }
 
+// exhaustedMemory is an engine.LimitedMeter that is always at its limit, but denies nothing.
+type exhaustedMemory struct{ scarceMemory }
+
+func (exhaustedMemory) Usage() (used, limit int) { return chargeStep, chargeStep }
+
+func TestEditsContinueOnACopy(t *testing.T) {
+	t.Parallel()
+	const members = 3000
+	f := newFixture(t, &tinyLimits)
+	object := "{" + repeated(`"m%d":1`, members) + "}"
+	f.set("[" + object + "," + object + "," + object + "]")
+	f.update(func(d *Document) error {
+		d.txn.StartMeter(exhaustedMemory{})
+		defer d.txn.StopMeter()
+		must(t, d.Delete(at(2)))
+		for i := 1; i < members; i++ {
+			must(t, d.Delete(at(1, fmt.Sprint("m", i*7%members))))
+			if d.charged > 2*chargeStep {
+				t.Fatalf("%d bytes are buffered", d.charged)
+			}
+		}
+		return d.Delete(at(0))
+	})
+	if got := f.text(); got != `[{"m0":1}]` {
+		t.Errorf("got %.100s", got)
+	}
+	f.check()
+}
+
+func TestDeleteSpans(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, &tinyLimits)
+	f.set(`[0,1,[2],3,4,[5,6],{"":7,"a":8},9,10]`)
+	f.update(func(d *Document) error {
+		n, err := d.DeleteSpans([]Span{{at(8), 5}, {at(3), 1}, {at(1), 2}, {at(2, 0), 0}, {at(5, 0), 0}, {at(6, ""), 0}, {at(-1), 0}})
+		if n != 7 {
+			t.Errorf("deleted %d values, want 7", n)
+		}
+		return err
+	})
+	if got := f.text(); got != `[0,[6],{"a":8},9]` {
+		t.Errorf("got %s", got)
+	}
+}
+
 func TestDeleteManyMembers(t *testing.T) {
 	t.Parallel()
 	const members, remaining = 3000, 100

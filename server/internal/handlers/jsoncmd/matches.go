@@ -7,17 +7,30 @@ import (
 
 	"github.com/cairndb/cairn/engine/json"
 	"github.com/cairndb/cairn/engine/json/jsonpath"
+	"github.com/cairndb/cairn/engine/types/document"
 )
 
 // match is a location that a write has selected.
 type match struct {
-	at json.Location
+	at        json.Location
+	following int // see document.Span; 0 unless matches are merged
 	// result is the value to reply with. It is Invalid if the match had the wrong type.
 	result json.Value
 }
 
 // collect stores the matches of p in r.matches, so that edits cannot affect the selection.
-func (r *request) collect(p jsonpath.Path) error {
+func (r *request) collect(p jsonpath.Path) error { return r.collectSpans(p, false) }
+
+// absorb is document.Span.Absorb.
+func (m *match) absorb(at json.Location) bool {
+	s := document.Span{At: m.at, Following: m.following}
+	absorbed := s.Absorb(document.Span{At: at})
+	m.following = s.Following
+	return absorbed
+}
+
+// collectSpans is like collect. If merge is set, consecutive elements of an array share a match.
+func (r *request) collectSpans(p jsonpath.Path, merge bool) error {
 	r.matches, r.steps, r.names = r.matches[:0], r.steps[:0], r.names[:0]
 	var previous json.Location
 	r.Txn.Refund(r.matchCharge)
@@ -26,6 +39,9 @@ func (r *request) collect(p jsonpath.Path) error {
 	return r.each(p, func(at json.Location, _ json.Value) error {
 		if r.edits--; r.edits < 0 && r.canMove() && !p.IsRoot() {
 			return errNeedsWorker
+		}
+		if merge && len(r.matches) > 0 && r.matches[len(r.matches)-1].absorb(at) {
+			return nil
 		}
 		if memory += matchBytes + len(at)*stepBytes; memory > maxMatchBytes || len(r.matches) == maxMatches {
 			return errTooManyMatches

@@ -5,6 +5,7 @@ import (
 
 	"github.com/cairndb/cairn/engine/json"
 	"github.com/cairndb/cairn/engine/json/jsonpath"
+	"github.com/cairndb/cairn/engine/types/document"
 	"github.com/cairndb/cairn/server/config"
 )
 
@@ -162,23 +163,24 @@ func del(r *request) error {
 	}
 	p, err := r.openPath(2)
 	if err == nil {
-		err = r.collect(p)
+		err = r.collectSpans(p, !r.canMove()) // an event loop must inspect each match
 	}
 	if err != nil {
 		return err
 	}
-	locations := make([]json.Location, len(r.matches))
-	for i := range r.matches {
+	spans := make([]document.Span, len(r.matches))
+	for i, m := range r.matches {
 		// Deleting the root deletes the key, which frees its pages in the background.
-		if locations[i] = r.matches[i].at; r.needsWorkerToFree() && !p.IsRoot() && hasPages(r.doc.Root().At(locations[i])) {
+		if r.needsWorkerToFree() && !p.IsRoot() && hasPages(r.doc.Root().At(m.at)) {
 			return errNeedsWorker
 		}
+		spans[i] = document.Span{At: m.at, Following: m.following}
 	}
-	if len(locations) == 0 {
+	if len(spans) == 0 {
 		r.Out.Int(0)
 		return nil
 	}
-	n, err := r.doc.DeleteAll(locations)
+	n, err := r.doc.DeleteSpans(spans)
 	if root := r.doc.Root(); err == nil && root.Kind() >= json.Array && root.Len() == 0 && r.Follows(config.Redis8) {
 		err = r.doc.Delete(nil)
 	}
