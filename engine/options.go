@@ -122,6 +122,9 @@ type Options struct {
 	// returns how many it deleted. This package does not interpret fields; it only tracks the
 	// earliest field expiry of each hash.
 	ExpireFields func(t *Txn, k Key, r Record, limit int) (n int, err error)
+	// Spread, if set, may replace the inline record r of k with an equivalent one that has sub-keys.
+	// A transaction that is short of memory calls it between commands. For the server.
+	Spread func(t *Txn, k Key, r Record) error
 	// Verify validates the encoding of values, which this package does not interpret. Check calls
 	// it for each record. It returns an error if the record is invalid. For a spread value (one
 	// that is stored in sub-keys) it also returns a Verifier for the sub-keys, or nil. The Verifier

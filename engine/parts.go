@@ -3,7 +3,6 @@ package engine
 import (
 	"context"
 	"encoding/binary"
-	"slices"
 
 	"github.com/cairndb/cairn/engine/internal/subtree"
 	"github.com/cairndb/cairn/engine/internal/writeset"
@@ -104,8 +103,11 @@ func (t *Txn) beginPart() (*Txn, error) {
 // endPart commits the part. The first part of a value also marks its id dead.
 func (t *Txn) endPart(v subtree.ValueID) error {
 	p := t.part
-	if !slices.Contains(t.partialIDs, v) {
-		t.partialIDs = append(t.partialIDs, v)
+	if !t.partialIDs[v] {
+		if t.partialIDs == nil {
+			t.partialIDs = map[subtree.ValueID]bool{}
+		}
+		t.partialIDs[v] = true
 		const many = maxPointDeletes + 1
 		p.write(writeset.OpSet, v.Slot, keys.AppendGarbage(nil, v.Slot, v.ID), binary.AppendUvarint(nil, many))
 	}
@@ -129,7 +131,7 @@ func (t *Txn) noteReference(slot uint16, id uint64) {
 	if t.pending.ValueID == v {
 		t.pending = pendingValue{}
 	}
-	if slices.Contains(t.partialIDs, v) {
+	if t.partialIDs != nil && t.partialIDs[v] {
 		t.write(writeset.OpDelete, slot, keys.AppendGarbage(t.arena.Alloc(16)[:0], slot, id), nil)
 	}
 }

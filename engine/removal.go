@@ -2,7 +2,6 @@ package engine
 
 import (
 	"bytes"
-	"slices"
 
 	"github.com/cairndb/cairn/engine/internal/subtree"
 	"github.com/cairndb/cairn/engine/keys"
@@ -82,7 +81,7 @@ func (t *Txn) ShouldRebuild(slot uint16, id, size uint64, d Deletes) bool {
 	switch {
 	case t.savesEnough(v, d, limit):
 		t.fold.size = 0 // the next Fold frees the writes under the old id
-	case size/maxRebuildRatio > uint64(d.memory()) || slices.Contains(t.partialIDs, v):
+	case size/maxRebuildRatio > uint64(d.memory()) || t.partialIDs[v]:
 		return false
 	}
 	t.maxPartBytes = limit / partShare

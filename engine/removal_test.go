@@ -40,7 +40,7 @@ func TestShouldRebuild(t *testing.T) {
 			tx.WriteInParts(PartBytes)
 		}
 		if c.rebuilt {
-			tx.partialIDs = []subtree.ValueID{{ID: 1}}
+			tx.partialIDs = map[subtree.ValueID]bool{{ID: 1}: true}
 		}
 		tx.StartMeter(&limitedMeter{testMeter{left: limit - c.used}, limit})
 		if got := tx.ShouldRebuild(0, 1, c.size, Deletes{Count: c.deletes}); got != c.want {

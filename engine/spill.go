@@ -15,6 +15,20 @@ import (
 // id. No committed record and no savepoint refers to the new id, so later spills commit the writes
 // under it as further parts, without another copy. A later savepoint does refer to it, so a spill
 // that follows one copies the value again.
+//
+// If that is not enough, the changes are distributed over many keys. The transaction then also
+// spills the values that it has changed less, and has their data types move the values of large
+// records to sub-keys, which can be committed in parts.
+
+const (
+	// minSpillMemory is the least memory that is worth a new id, whose own writes stay in memory.
+	minSpillMemory = 8 << 10
+	// maxSpillSteps limits the number of small values in a spill, each of which needs a pass over
+	// the write set.
+	maxSpillSteps = 1 << 27
+	// spreadPartBytes is the size of the parts of a record's value. Less than that stays in memory.
+	spreadPartBytes = 1 << 10
+)
 
 // maxSpillRatio limits the size of a copy, relative to the memory that it frees. Deletions have the
 // higher limits of a rebuild.
@@ -48,6 +62,20 @@ func (t *Txn) spill() {
 	_, limit := usage(m)
 	t.pending = pendingValue{}
 	values, growth := t.changedValues(limit / partShare)
+	t.spillValues(values, growth, limit)
+	if !t.fits(m, limit/rescanShare) {
+		values, _ = t.changedValues(minSpillMemory)
+		values = slices.DeleteFunc(values, func(v *spillValue) bool { return !v.worthCopying(limit) })
+		t.spillValues(values[:min(len(values), maxSpillSteps/(t.set.Len()+1))], growth, limit)
+	}
+	if !t.fits(m, limit/rescanShare) && growth <= int64(limit) && t.s.o.Spread != nil {
+		t.spreadRecords()
+	}
+	t.nextSpill, t.spillSavepoint = t.writeMemory()+limit/rescanShare, t.fold.savepoint
+}
+
+// spillValues spills those values for which that is permitted. See changedValues for growth.
+func (t *Txn) spillValues(values []*spillValue, growth int64, limit int) {
 	spilled := map[subtree.ValueID]bool{}
 	for _, v := range values {
 		// The limit on growth keeps a runaway script from filling the disk.
@@ -63,7 +91,35 @@ func (t *Txn) spill() {
 	if len(spilled) > 0 {
 		t.foldWrites(spilled)
 	}
-	t.nextSpill, t.spillSavepoint = t.writeMemory()+limit/rescanShare, t.fold.savepoint
+}
+
+// spreadRecords applies Options.Spread to the large records that were written after the savepoint.
+func (t *Txn) spreadRecords() {
+	var large []Key
+	size := uint64(0)
+	for _, o := range t.set.Ops()[t.foldStart():] {
+		if o.Meta && !o.Superseded && (1+commitCopies)*len(o.Val) >= minSpillMemory {
+			p, _ := keys.Parse(o.Key)
+			large, size = append(large, Key{Slot: p.Slot, DB: p.DB, Name: p.Name}), size+uint64(len(o.Val))
+		}
+	}
+	if len(large) == 0 || !t.hasSpaceToRebuild(size) {
+		return
+	}
+	savepoint, maxPartBytes := t.fold.savepoint, t.maxPartBytes
+	t.maxPartBytes = spreadPartBytes
+	for _, k := range large {
+		rec, _ := t.seek(k) // it is in the write set
+		if rec == nil || rec.ID != 0 || expired(&rec.Header, t) {
+			continue
+		}
+		if mark := t.Mark(); t.s.o.Spread(t, k, *rec) != nil {
+			t.Rollback(mark)
+			break
+		}
+	}
+	t.fold.savepoint, t.maxPartBytes = savepoint, maxPartBytes
+	t.foldWrites(nil)
 }
 
 func (v *spillValue) worthCopying(limit int) bool {
@@ -72,7 +128,7 @@ func (v *spillValue) worthCopying(limit int) bool {
 
 // admitCopy reports whether a copy of v stays within maxRecopyRatio, and if so accounts for it.
 func (t *Txn) admitCopy(v *spillValue, limit int) bool {
-	if !slices.Contains(t.partialIDs, v.ValueID) {
+	if !t.partialIDs[v.ValueID] {
 		return true
 	}
 	if t.recopied+v.size > uint64(limit)*maxRecopyRatio {
@@ -121,7 +177,7 @@ func (t *Txn) changedValues(minMemory int) (values []*spillValue, growth int64) 
 	}
 	values = slices.DeleteFunc(values, func(v *spillValue) bool { return v.memory < minMemory })
 	for _, v := range values {
-		v.needsCopy = v.needsCopy || !slices.Contains(t.partialIDs, v.ValueID)
+		v.needsCopy = v.needsCopy || !t.partialIDs[v.ValueID]
 	}
 	return values, growth
 }

@@ -1,6 +1,8 @@
 package engine
 
 import (
+	"bytes"
+	"cmp"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -116,6 +118,63 @@ func TestSpillIsAtomic(t *testing.T) {
 			}
 			noError(t, s.log.Sync())
 			m.check(openTest(t, "d", testOptions(fs.CrashClone(vfs.CrashCloneCfg{}))), want)
+		})
+	}
+}
+
+func TestSpreadingIsAtomic(t *testing.T) {
+	t.Parallel()
+	const limit, records, size = 2 << 20, 100, 12 << 10
+	for ending, want := range map[string]byte{"commit": 2, "failure": 2, "savepoint": 1, "crash": 1} {
+		t.Run(ending, func(t *testing.T) {
+			fs, fail := vfs.NewCrashableMem(), ending == "failure"
+			o := testOptions(fs)
+			o.Spread = func(tx *Txn, k Key, r Record) error {
+				id, err := tx.NewID(k.Slot)
+				if noError(t, err); fail {
+					fail = false
+					return cmp.Or(tx.PutSub(k.Slot, id, []byte("orphan"), nil), ErrReadOnly)
+				}
+				r.Encoding, r.ID, r.Count = keys.EncodingSpread, id, size
+				return cmp.Or(tx.PutSub(k.Slot, id, []byte("v"), r.Value), tx.Put(k, r.Header, nil))
+			}
+			s, slot := openTest(t, "d", o), key("k").Slot
+			write := func(tx *Txn, n int, version byte) (mark int) {
+				mark = tx.Mark()
+				for i := range n {
+					tx.Fold(mark)
+					noError(t, tx.Put(key(fmt.Sprint("{k}", i)), keys.Header{Type: keys.TypeString}, bytes.Repeat([]byte{version}, size)))
+				}
+				return mark
+			}
+			inTxn(t, s, slot, func(tx *Txn) error { write(tx, records, 1); return nil })
+			tx := s.NewTxn()
+			tx.WriteInParts(PartBytes)
+			tx.Lock([]uint16{slot}, true)
+			defer tx.Discard()
+			tx.StartMeter(&limitedMeter{testMeter{left: limit}, limit})
+			write(tx, 5, 1)
+			if mark := write(tx, records, 2); ending == "savepoint" {
+				tx.Rollback(mark)
+			}
+			if ending != "crash" {
+				noError(t, tx.Commit())
+			}
+			noError(t, s.log.Sync())
+			s = openTest(t, "d", testOptions(fs.CrashClone(vfs.CrashCloneCfg{})))
+			inTxn(t, s, slot, func(tx *Txn) error {
+				for i := range records {
+					r, _, err := tx.Get(key(fmt.Sprint("{k}", i)))
+					if r.ID != 0 {
+						r.Value, _, err = tx.GetSub(slot, r.ID, []byte("v"))
+					}
+					if err != nil || !bytes.Equal(r.Value, bytes.Repeat([]byte{want}, size)) {
+						t.Errorf("record %d: got %.4q, %v", i, r.Value, err)
+					}
+				}
+				return nil
+			})
+			checkStore(t, s)
 		})
 	}
 }

@@ -69,10 +69,10 @@ type Txn struct {
 	// State for values that are written in parts; see parts.go.
 	partBytes  int
 	pending    pendingValue
-	partialIDs []subtree.ValueID // ids with committed parts
-	part       *Txn              // commits the parts
-	onStall    func(waits bool)  // see OnStall
-	bulkBuf    []byte            // buffer reused by the next Bulk
+	partialIDs map[subtree.ValueID]bool // ids with committed parts
+	part       *Txn                     // commits the parts
+	onStall    func(waits bool)         // see OnStall
+	bulkBuf    []byte                   // buffer reused by the next Bulk
 
 	keyBuf []byte
 	memo   memo
@@ -500,7 +500,7 @@ func (t *Txn) finish() {
 	t.releaseLocks()
 	t.arena.Reset()
 	t.fold = foldState{}
-	t.pending, t.partialIDs, t.part = pendingValue{}, t.partialIDs[:0], nil
+	t.pending, t.partialIDs, t.part = pendingValue{}, nil, nil
 	t.TruncateEvents(0)
 	t.now, t.seconds, t.lastTouched, t.mayRaise = 0, 0, 0, false
 }

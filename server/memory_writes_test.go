@@ -28,6 +28,7 @@ func inMulti(commands string) string { return "MULTI\n" + commands + "EXEC" }
 // newlines, @ stands for the key, and ~ within a script for a space.
 type writeCase struct {
 	name, fill string
+	prepare    string // runs before each request, without the limit
 	probe      string // reads state that the digest does not cover
 	requests   []string
 }
@@ -58,6 +59,7 @@ func (w writeCase) check(t *testing.T) {
 	for _, request := range w.requests {
 		var results []string
 		for _, limit := range []string{"1gb", "4mb"} {
+			run("{k}", w.prepare)
 			run("{k}", "COPY source @ REPLACE\nCONFIG SET maxmemory-clients "+limit)
 			reply := run("{k}", request)
 			run("", "CONFIG SET maxmemory-clients 1gb")
@@ -142,6 +144,7 @@ func TestRemovalsFitInMemory(t *testing.T) {
 	long := strings.Repeat("m", 200)
 	names := numbered(" "+long+"%d", 3000)
 	stream := evalLoop(n/2, "r('xadd',k,i,'f',i)") + "\nXGROUP CREATE @ g 0\n"
+	ids := numbered(" %d", 10_000)
 	pending := inMulti("XPENDING @ g\nXINFO STREAM @\n")
 	trims := []string{"XTRIM @ MINID 16000 DELREF", "XTRIM @ MAXLEN 3000 ACKED", "XADD @ ACKED MAXLEN 0 50000 f v"}
 	for _, w := range []writeCase{
@@ -169,6 +172,17 @@ func TestRemovalsFitInMemory(t *testing.T) {
 			evalLoop(4000, "r('lpop',k,5);if~i%500==0~then~r('ltrim',k,0,-301);for~j=1,310~do~r('rpush',k,j)~end~end"),
 		}},
 		{name: "array", fill: evalLoop(n/2, "r('arset',k,i,i)"), requests: []string{inMulti("ARDELRANGE @ 10 8000\nARDELRANGE @ 9000 17000\n")}},
+		{ // The pages of the two arrays alternate.
+			name:     "json pages",
+			fill:     `JSON.SET @ $ {"a":[],"b":[]}` + "\n" + evalLoop(200, `local~s='"'..('x'):rep(1030)..'"';r('json.arrappend',k,'$.*'`+strings.Repeat(",s", 50)+")"),
+			requests: []string{"JSON.DEL @ $.a", "JSON.CLEAR @ $.b", "JSON.ARRTRIM @ $.a 5 9", `JSON.MERGE @ $ {"a":null}`},
+		},
+		{name: "json elements", fill: "JSON.SET @ $ [" + numbered("%d,", n) + "[1,2]]", requests: []string{
+			"JSON.DEL @ $[*]", "JSON.DEL @ $[5:-5]", "JSON.DEL @ $[9100:,:9000]", "JSON.DEL @ $..*",
+		}},
+		{name: "json members", fill: "JSON.SET @ $ [" + numbered(`{"a":%d,"b":"`+strings.Repeat(long, 4)+`"},`, 5000) + "0]", requests: []string{
+			"JSON.DEL @ $[*].a", "JSON.CLEAR @ $[*].a", inMulti("JSON.DEL @ $[0]\nJSON.DEL @ $..a\nJSON.GET @ $[7]\n"),
+		}},
 		{name: "series", fill: evalLoop(n/2, "r('ts.add',k,i,math.sin(i))"), requests: []string{"TS.DEL @ 10 19000"}},
 		{name: "acknowledged", fill: stream + "XGROUP SETID @ g 19000\nXREADGROUP GROUP g a STREAMS @ >", probe: pending, requests: trims},
 		{name: "first pending", fill: stream + "XREADGROUP GROUP g a COUNT 5 STREAMS @ >\nXGROUP SETID @ g $", probe: pending, requests: trims},
@@ -178,9 +192,40 @@ func TestRemovalsFitInMemory(t *testing.T) {
 			probe: pending,
 			requests: slices.Concat(trims, []string{
 				evalLoop(8000, "r('xack',k,'g',2*i);r('xdel',k,2*i)"),
+				"XACK @ g" + ids, "XDEL @" + ids, "XDELEX @ DELREF IDS 10000" + ids, "XACKDEL @ g IDS 10000" + ids,
 				"XTRIM @ MAXLEN 10", "XGROUP DELCONSUMER @ g a", "XGROUP DESTROY @ g\nXGROUP CREATE @ g 0",
 				inMulti("XACK @ g 1\nXGROUP DELCONSUMER @ g a\nXADD @ DELREF MAXLEN 100 50000 f v\nXPENDING @ g\n"),
 			}),
+		},
+	} {
+		t.Run(w.name, w.check)
+	}
+}
+
+func TestSmallChangesOfManyKeysFitInMemory(t *testing.T) {
+	seeds.SkipSequential(t)
+	t.Parallel()
+	const n = 250
+	each := func(body string) string { return evalLoop(n, "local~k=k..i-1;"+body) + "\n" }
+	renew := inMulti(numbered("PEXPIREAT @%[1]d 4000000000%03[1]d\n", n))
+	probe := func(read string) string {
+		return evalLoop(n, "local~k=k..i-1;ARGV[1]=redis.sha1hex((ARGV[1]or'')..r('pexpiretime',k).."+read+");if~i=="+fmt.Sprint(n)+"~then~return~ARGV[1]~end")
+	}
+	sessions := each("r('set',k,('x'):rep(12000)..i)")
+	for _, w := range []writeCase{
+		{name: "strings", prepare: sessions, probe: probe("r('get',k)"), requests: []string{
+			renew,
+			each("r('append',k,i)") + each("r('setrange',k,i,'y')"),
+			inMulti(numbered("EVAL redis.call('setbit',KEYS[1],7,1) 1 @%d\n", n)),
+		}},
+		{name: "numbers", prepare: sessions + "SET @1 1." + strings.Repeat("0", 4000), probe: "INCRBYFLOAT @1 1", requests: []string{renew}},
+		{name: "bitmaps", prepare: each("r('set',k,('x'):rep(24000))"), probe: probe("r('get',k)"), requests: []string{
+			inMulti(numbered("SETBIT @%d 140000 1\n", n)),
+		}},
+		{
+			name:    "documents",
+			prepare: each(`r('del',k);r('json.set',k,'$','['..('"abcdefghij",'):rep(1000)..i..']')`),
+			probe:   probe("r('json.get',k)"), requests: []string{renew, each("r('json.numincrby',k,'$[-1]',1)")},
 		},
 	} {
 		t.Run(w.name, w.check)
@@ -231,6 +276,11 @@ func TestRunawayScriptCannotFillDisk(t *testing.T) {
 		t.Errorf("got %v, %v, want OOM", v, err)
 	}
 	expect(t, c, "EXISTS k", ":0")
+	v, err = c.Do("EVAL", "for i = 1, 800 do redis.call('set', KEYS[1]..i, ('x'):rep(12000)) end", "1", "{k}")
+	if err != nil || v.Code() != "OOM" {
+		t.Errorf("got %v, %v, want OOM", v, err)
+	}
+	expect(t, c, "DBSIZE", ":0")
 }
 
 // fixedSpaceFS always has 1 GiB available.

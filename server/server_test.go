@@ -92,7 +92,7 @@ func start(t testing.TB, s setup) *testServer {
 	// Memtables count against the cache, so leave space for blocks.
 	o.FS, o.CacheBytes, o.MemTableBytes, o.RecordCacheBytes = vfs.NewMem(), 128<<20, 4<<20, 32<<20
 	o.FreeSpaceReserve = 1
-	o.ExpireFields = types.ExpireFields
+	o.ExpireFields, o.Spread = types.ExpireFields, types.Spread
 	if s.store != nil {
 		s.store(&o)
 	}

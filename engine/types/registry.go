@@ -39,6 +39,8 @@ type Descriptor struct {
 	// Digest adds the content of the existing value at k to d. The result must not depend on how
 	// the value is stored.
 	Digest func(d *Digest, t *engine.Txn, k engine.Key) error
+	// Spread, if set, implements engine.Options.Spread. Clients must not notice a difference.
+	Spread func(t *engine.Txn, k engine.Key, rec engine.Record) error
 	// AfterCopy, if set, is called when Copy has written an exact copy at k. It removes state that
 	// must not be duplicated, such as references to other keys. Digest must omit such state. Rename
 	// does not call AfterCopy.
@@ -69,7 +71,7 @@ var registry struct {
 func init() {
 	for _, d := range []*Descriptor{{
 		Code: keys.TypeString, Name: "string", Events: engine.EventString,
-		Encoding: fixedEncoding(StringEncoding), Verify: verifyString, Digest: digestString,
+		Encoding: fixedEncoding(StringEncoding), Verify: verifyString, Digest: digestString, Spread: spreadString,
 	}, {
 		Code: keys.TypeList, Name: "list", Events: engine.EventList,
 		Encoding: fixedEncoding(ListEncoding), Verify: verifyList, Digest: digestList,

@@ -14,7 +14,8 @@ import (
 //	                        sub-key chunk(4, big endian) → up to ChunkSize bytes
 //
 // Missing chunks and the missing part of a short chunk read as zeros. The cost of a write therefore
-// depends only on the chunks that it touches, not on its offset.
+// depends only on the chunks that it touches, not on its offset. A shorter string can have a chunk
+// too; see spreadString.
 const (
 	// MaxInline is the maximum length, in bytes, of a string stored in its meta record.
 	MaxInline = 16 << 10

@@ -17,11 +17,23 @@ func init() {
 		Name:   typeName,
 		Verify: verify,
 		Digest: digest,
+		Spread: spread,
 		RDB: types.RDBCodec{
 			Module: typeName, Version: rdbText,
 			Encode: encode, Decode: decode, Commands: commands, Streams: true,
 		},
 	})
+}
+
+// spread moves an inline document to pages.
+func spread(t *engine.Txn, k engine.Key, _ engine.Record) error {
+	d, err := Open(t, k)
+	if err != nil {
+		return err
+	}
+	d.setRoot(d.fit(d.root, d.limits.root))
+	d.changed = true
+	return d.Save()
 }
 
 // digest hashes the document's text, which does not depend on its pages.
