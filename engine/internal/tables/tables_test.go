@@ -408,3 +408,23 @@ func TestPageCacheFollowsSpareMemory(t *testing.T) {
 		})
 	}
 }
+
+// Garbage takes memory from the page cache.
+func TestBlockSearchDoesNotAllocate(t *testing.T) {
+	d := openTestDB(t, Options{MemoryBytes: 1 << 30, MaxOpenFiles: 100}, pebble.DBCompressionNone)
+	d.write(rand.New(rand.NewPCG(1, 1)), testKeys)
+	d.flushAndAwaitLoad()
+	for i := range testKeys {
+		var l Lookup
+		if isSub(testKey(i)) || l.Start(d.set, testKey(i)) != NeedsRead {
+			continue
+		}
+		d.reader.readRecord(&l)
+		block, key := d.reader.decoder.last, testKey(i)
+		if n := testing.AllocsPerRun(10_000, func() { searchData(block, key) }); n > 0 {
+			t.Errorf("got %v allocations per search, want none", n)
+		}
+		return
+	}
+	t.Fatal("no lookup has read a block")
+}
