@@ -127,5 +127,6 @@ func LogCuts(dir string, fs vfs.FS) (cuts []*wal.Cut, err error) {
 }
 
 // AheadOfLog reports whether the store contains parts of writes that its log has lost. Nothing
-// shows which keys they affect, so a replica in this state needs a full sync. For the server.
-func (s *Store) AheadOfLog() bool { return s.recovery.Reach > s.log.End() }
+// shows which keys they affect, so a replica in this state needs a full sync. A repair term ends
+// the state. For the server.
+func (s *Store) AheadOfLog() bool { return s.deltas.unlogged.reach.Load() > s.log.End() }

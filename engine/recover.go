@@ -33,6 +33,8 @@ func (l *loader) recover() error {
 	if s.recovery.Reach, err = s.db.Reach(applied); err != nil {
 		return err
 	}
+	s.deltas.unlogged.reach.Store(s.recovery.Reach)
+	s.loadRepairEnd()
 	if end := s.log.End(); s.recovery.Reach > end {
 		s.o.Logger.Error("store: the tail of the log is missing, and the store contains some of its writes; verify the data directory with cairn check",
 			"end", end, "reach", s.recovery.Reach)
@@ -90,8 +92,7 @@ func (l *loader) replay(applied Offset) error {
 	s.o.progress("replaying the log", 0, end-applied)
 	r := replayer{
 		db: s.db, batchBytes: s.drainer.batchBytes(), stale: &s.stale, readBase: s.readBase,
-		onlySlots:  s.o.OnlySlots,
-		aheadOfLog: s.AheadOfLog() && s.o.OnlySlots == nil, // a filtered log has other offsets
+		onlySlots: s.o.OnlySlots, lostAt: s.lostTailStart(),
 	}
 	last := time.Now()
 	for {

@@ -26,7 +26,7 @@ type replayer struct {
 	stale      *stale.Set
 	readBase   func(key []byte) ([]byte, error)
 	onlySlots  []uint16 // see Options.OnlySlots
-	aheadOfLog bool     // see Store.AheadOfLog
+	lostAt     Offset   // see Store.lostTailStart
 
 	records   uint64 // in all batches
 	deltasEnd Offset // see Store.DeltasEnd
@@ -40,6 +40,9 @@ type replayer struct {
 
 func (r *replayer) add(rec *wal.Record) error {
 	if rec.Kind == wal.KindTerm {
+		if rec.Start == r.lostAt { // no batch spans the loss
+			return r.apply()
+		}
 		return nil
 	}
 	count, ops, err := logrecord.Ops(rec)
@@ -86,8 +89,8 @@ func (r *replayer) fill(b *pebble.Batch) error {
 	}
 	r.deltas.Coalesce = true
 	return r.deltas.Resolve(r.repr[logrecord.BatchHeader:], func(kind pebble.InternalKeyKind, key, value []byte) error {
-		if kind == delta.Kind && r.aheadOfLog {
-			if _, err := r.db.GetCopy(key); err == nil { // the key may be newer than the end of the log
+		if kind == delta.Kind && r.end <= r.lostAt {
+			if _, err := r.db.GetCopy(key); err == nil { // a lost write may have changed or deleted the key
 				return nil
 			}
 		}

@@ -74,7 +74,7 @@ type Store struct {
 	awaitsIndexer atomic.Bool
 	// followPending is set while the log lacks the disk space to start a segment of foreign records.
 	followPending atomic.Bool
-	// logRepaired is set until a log that was repaired, or has lost its tail, is continued.
+	// logRepaired is set until a repaired log is continued.
 	logRepaired atomic.Bool
 
 	counters  counters.Table
@@ -218,9 +218,8 @@ func (s *Store) open() (err error) {
 	if s.o.ReadOnly {
 		return nil
 	}
-	s.loadRepairEnd()
 	s.recovery.LogRepaired = s.dir.LogRepaired()
-	s.logRepaired.Store(s.recovery.LogRepaired || s.AheadOfLog())
+	s.logRepaired.Store(s.recovery.LogRepaired)
 	s.awaitsIndexer.Store(s.dir.HasSearch())
 	s.dropper.recovered()
 	s.admission.pollSpace()

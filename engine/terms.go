@@ -14,15 +14,23 @@ import (
 const (
 	restartSuffix = "5e57a271"
 	repairSuffix  = "5e9a12ed"
+	// lostTailMark precedes the suffix of a restart or a promotion, which every release must still
+	// recognize, if the store has writes that its log has lost.
+	lostTailMark = "1057a11e"
 )
 
 // BeganWithRestart reports whether a term began when its primary opened its store or resumed its
 // own log, rather than with the promotion of a replica. It is meant for the server.
 func BeganWithRestart(t wal.Term) bool { return strings.HasSuffix(t.ID, restartSuffix) }
 
-// BeganWithLogRepair reports whether a term is the first after a LogRepair, or after a start that
-// found the store ahead of its log. It is meant for the server.
+// BeganWithLogRepair reports whether a term is the first after a LogRepair. It is meant for the
+// server.
 func BeganWithLogRepair(t wal.Term) bool { return strings.HasSuffix(t.ID, repairSuffix) }
+
+// isRepairTerm reports whether a term is the first after a LogRepair or a lost tail.
+func isRepairTerm(t wal.Term) bool {
+	return BeganWithLogRepair(t) || strings.HasSuffix(strings.TrimSuffix(t.ID, restartSuffix), lostTailMark)
+}
 
 func newReplicationID(suffix string) string {
 	var id [20]byte
@@ -32,8 +40,11 @@ func newReplicationID(suffix string) string {
 
 // beginTerm durably starts a term whose ID ends with suffix.
 func (s *Store) beginTerm(suffix string) error {
-	if s.logRepaired.Load() {
-		return s.beginRepairTerm()
+	switch {
+	case s.logRepaired.Load():
+		return s.beginRepairTerm(repairSuffix)
+	case s.AheadOfLog() || s.dir.HasUnlogged():
+		return s.beginRepairTerm(lostTailMark + suffix)
 	}
 	return s.log.BeginTerm(newReplicationID(suffix))
 }

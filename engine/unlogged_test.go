@@ -6,11 +6,15 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/cairndb/cairn/engine/fsutil"
 	"github.com/cairndb/cairn/engine/keys"
 )
 
 // loseTail creates a store in d whose log ends with a delta of k. Pebble has a later value.
-func loseTail(t *testing.T) Options {
+func loseTail(t *testing.T) Options { return loseWrite(t, false) }
+
+// loseWrite is like loseTail, but the lost write may be a deletion.
+func loseWrite(t *testing.T, deletion bool) Options {
 	o, k := testOptions(vfs.NewMem()), key("k")
 	s := openTest(t, "d", o)
 	mustSet(t, s, "k", largeText(1, 4000))
@@ -21,7 +25,10 @@ func loseTail(t *testing.T) Options {
 	record, err := s.db.GetCopy(meta)
 	noError(t, err)
 	copy(record[100:], "unlogged")
-	noError(t, errors.Join(b.Set(meta, record, nil), s.db.ApplyAt(b, keys.ReachedDrainKey, s.End()+1000), b.Close()))
+	if noError(t, b.Set(meta, record, nil)); deletion {
+		noError(t, b.Delete(meta, nil))
+	}
+	noError(t, errors.Join(s.db.ApplyAt(b, keys.ReachedDrainKey, s.End()+1000), b.Close()))
 	noError(t, errors.Join(s.db.Flush(), s.CloseUnflushed()))
 	return o
 }
@@ -58,11 +65,43 @@ func TestLostTailBeginsARepairTerm(t *testing.T) {
 		if noError(t, s.Promote()); s.Published() < s.RepairEnd() {
 			t.Errorf("a resync in place would start at %d, before the repair term", s.Published())
 		}
+		if s.AheadOfLog() {
+			t.Error("a demotion would cause a full sync")
+		}
 		if s = reopen(t, s, (*Store).Close); s.AheadOfLog() || s.RepairEnd() != lostAt+1 {
 			t.Errorf("ahead of the log: %v; the repair ends at %d, want %d", s.AheadOfLog(), s.RepairEnd(), lostAt+1)
 		}
 		if _, err := s.Divergent(lostAt); !errors.Is(err, ErrNoRepair) {
 			t.Errorf("slot repair across the loss: got %v, want ErrNoRepair", err)
+		}
+	}
+}
+
+// TestLostTailLeavesNoStaleKeys crashes once the log has grown past the old reach.
+func TestLostTailLeavesNoStaleKeys(t *testing.T) {
+	t.Parallel()
+	for _, deletion := range []bool{false, true} {
+		o := loseWrite(t, deletion)
+		for start := range 2 {
+			s, err := Open("d", o)
+			noError(t, err)
+			if err := s.Stale(); err != nil {
+				t.Errorf("deletion %v, start %d: %v", deletion, start, err)
+			}
+			mustSet(t, s, "other", largeText(2, 4000))
+			noError(t, s.CloseUnflushed())
+		}
+	}
+}
+
+func TestUnloggedFileBeginsOneRepairTerm(t *testing.T) {
+	t.Parallel()
+	s := openTest(t, "d", testOptions(vfs.NewMem()))
+	noError(t, fsutil.WriteFile(s.o.FS, "d/UNLOGGED", nil))
+	want := s.End() + 1
+	for range 2 {
+		if s = reopen(t, s, (*Store).Close); s.RepairEnd() != want {
+			t.Errorf("the repair ends at %d, want %d", s.RepairEnd(), want)
 		}
 	}
 }

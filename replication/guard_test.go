@@ -13,6 +13,7 @@ import (
 	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/engine/fsutil"
 	wal "github.com/cairndb/cairn/engine/log"
+	"github.com/cairndb/cairn/tools/losttail"
 	"github.com/cairndb/cairn/tools/poll"
 )
 
@@ -191,17 +192,26 @@ func (n *node) restartInNewEpoch(disk vfs.FS) {
 
 func TestRolledBackPrimaryIsElectedAgain(t *testing.T) {
 	t.Parallel()
-	for name, stopped := range map[string]bool{"copied while running": false, "copied while stopped": true} {
+	for name, c := range map[string]struct{ stopped, lostTail bool }{
+		"copied while running": {}, "copied while stopped": {stopped: true}, "store ahead of its log": {lostTail: true},
+	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			a, b := newNode(t, "a", crashable), newNode(t, "b")
 			a.put(0, 10, 10)
 			earlier := a.syncedDisk()
-			if stopped {
+			if o := a.o; c.lostTail {
+				o.FS = earlier
+				a.must(losttail.Write(a.dir, o, "key:0"))
+				a.restartInNewEpoch(earlier.(*vfs.MemFS).CrashClone(vfs.CrashCloneCfg{}))
+				a.must(a.m.Promote())
+			}
+			if c.stopped {
 				a.restartInNewEpoch(a.o.FS)
 				a.must(a.m.Promote())
 			}
 			b.follow(a)
+			converge(t, a, b) // a later full sync would omit the records that show the sync
 			a.put(10, 20, 10)
 			a.must(a.m.Store().Log().Sync())
 			a.put(20, 30, 10)

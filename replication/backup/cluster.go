@@ -72,7 +72,8 @@ func (m *Manager) Archived(ctx context.Context, term string, offset uint64) erro
 	return nil
 }
 
-// PutCut writes a named backup. All of its positions must already be archived.
+// PutCut writes a named backup. It fails unless the storage has the snapshots and the log that a
+// restore needs.
 func (m *Manager) PutCut(ctx context.Context, cut *repo.Cut) error {
 	if err := repo.CheckName(cut.Title); err != nil {
 		return err
@@ -89,5 +90,9 @@ func (m *Manager) PutCut(ctx context.Context, cut *repo.Cut) error {
 	}
 	state, _ := m.archive.state()
 	cut.Wall += state.skew
+	// Archived does not show this: a lagging replica's snapshot may precede a hole in the archive.
+	if err := repo.CheckCut(ctx, m.b, cut); err != nil {
+		return fmt.Errorf("backup %s was not saved: %w", cut.Title, err)
+	}
 	return repo.Put(ctx, m.b, cut)
 }

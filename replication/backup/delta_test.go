@@ -96,13 +96,11 @@ func TestDeltasWithoutBasesAreNotArchived(t *testing.T) {
 		start()
 	}
 	editWithoutBackups()
-	l, err := repo.Load(t.Context(), n.b)
-	n.fatal(err)
 	line := repo.CutLine{Line: n.m.o.Line.BackupRole().Line, Position: n.points[1].position, Slots: "0-16383"}
-	l.Cuts = append(l.Cuts, &repo.Cut{Title: "delta", Lines: []repo.CutLine{line}})
-	if _, err := repo.Plan(l, repo.Target{Cut: "delta"}); !errors.Is(err, repo.ErrNotRestorable) {
-		t.Errorf("plan across the delta: got %v, want ErrNotRestorable", err)
+	if err := n.m.PutCut(t.Context(), &repo.Cut{Title: "delta", Wall: n.m.now(), Lines: []repo.CutLine{line}}); !errors.Is(err, repo.ErrNotRestorable) {
+		t.Errorf("named backup across the delta: got %v, want ErrNotRestorable", err)
 	}
+	n.fatal(repo.CheckNameUnused(t.Context(), n.b, "delta"))
 	n.editLarge()
 	n.archived()
 	n.restoreSome(1)

@@ -13,7 +13,7 @@
 //	store.old/                      hard links to the files of a replaced store, being deleted
 //	slots.new, REPAIR               see engine/internal/offline/slotrepair.go
 //	resync/                         see resync.go
-//	LOG-REPAIRED                    see logrepair.go
+//	LOG-REPAIRED, UNLOGGED          see logrepair.go
 //
 // The directory may also contain other files, such as nodes.conf or a configuration file.
 package datadir

@@ -60,7 +60,7 @@ func (d Dir) finishInstall() error {
 			return fmt.Errorf("engine: installing %s: %w", name, err)
 		}
 	}
-	if err := d.ClearLogRepaired(); err != nil {
+	if err := errors.Join(d.ClearLogRepaired(), d.ClearUnlogged()); err != nil {
 		return fmt.Errorf("engine: installing: %w", err)
 	}
 	if err := d.FS.Remove(d.Join(installFile)); err != nil {

@@ -21,11 +21,22 @@ func (d Dir) MarkLogRepaired() error {
 func (d Dir) LogRepaired() bool { return d.has(logRepairedFile) }
 
 // ClearLogRepaired undoes MarkLogRepaired.
-func (d Dir) ClearLogRepaired() error {
-	if !d.LogRepaired() {
+func (d Dir) ClearLogRepaired() error { return d.removeMarker(logRepairedFile) }
+
+// unloggedFile is how earlier builds recorded that the store has writes that its log has lost.
+const unloggedFile = "UNLOGGED"
+
+// HasUnlogged reports whether an earlier build has recorded a lost log tail.
+func (d Dir) HasUnlogged() bool { return d.has(unloggedFile) }
+
+// ClearUnlogged durably removes that record.
+func (d Dir) ClearUnlogged() error { return d.removeMarker(unloggedFile) }
+
+func (d Dir) removeMarker(name string) error {
+	if !d.has(name) {
 		return nil
 	}
-	if err := d.FS.Remove(d.Join(logRepairedFile)); err != nil {
+	if err := d.FS.Remove(d.Join(name)); err != nil {
 		return err
 	}
 	return d.Sync()

@@ -2,6 +2,7 @@ package repo
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	"github.com/cairndb/cairn/cluster/slotmap"
+	"github.com/cairndb/cairn/replication/backup/bucket"
 )
 
 // Target specifies what to restore.
@@ -119,6 +121,20 @@ func Plan(l *Listing, want Target) (*Restore, error) {
 		return p.planCut(cut)
 	}
 	return p.planTime()
+}
+
+// CheckCut returns an error unless the bucket has a restore plan for a cut that is not stored yet.
+func CheckCut(ctx context.Context, b bucket.Bucket, cut *Cut) error {
+	if err := cut.prepare(); err != nil {
+		return err
+	}
+	l, err := Load(ctx, b)
+	if err != nil {
+		return err
+	}
+	l.Cuts = append(l.Cuts, cut)
+	_, err = Plan(l, Target{Cut: cut.Title})
+	return err
 }
 
 type planner struct {

@@ -159,6 +159,7 @@ func (b *clusterBackup) saveCut(result *Result) error {
 	if err != nil {
 		return err
 	}
+	b.shards[0].primary.Timeout = 10 * time.Minute // the node lists the storage first
 	_, err = b.shards[0].primary.Must("CAIRN.CUT", "NAME", string(text))
 	if err != nil && !errors.As(err, new(wire.ReplyError)) {
 		return &unknownOutcomeError{b.req.Name, err}
