@@ -45,6 +45,7 @@ type metering struct {
 	nextRebuild, nextSpill, spillSavepoint int
 	lackedDiskSpace                        bool   // see LackedDiskSpace
 	recopied                               uint64 // bytes; see admitCopy
+	spreadGrowth                           int64  // bytes that spreadRecords has added to the store
 }
 
 // StartMeter starts charging m for the memory of subsequent writes and for the bytes passed to

@@ -70,6 +70,8 @@ func (t *Txn) spill() {
 	}
 	if !t.fits(m, limit/rescanShare) && growth <= int64(limit) && t.s.o.Spread != nil {
 		t.spreadRecords()
+		_, after := t.changedValues(limit)
+		t.spreadGrowth += after - growth
 	}
 	t.nextSpill, t.spillSavepoint = t.writeMemory()+limit/rescanShare, t.fold.savepoint
 }
@@ -139,7 +141,7 @@ func (t *Txn) admitCopy(v *spillValue, limit int) bool {
 }
 
 // changedValues returns the live values whose writes use at least minMemory, and the number of
-// bytes that the transaction adds to the store.
+// bytes that the transaction's commands add to the store.
 func (t *Txn) changedValues(minMemory int) (values []*spillValue, growth int64) {
 	ops, from := t.set.Ops(), t.foldStart()
 	byID := map[subtree.ValueID]*spillValue{}
@@ -179,7 +181,7 @@ func (t *Txn) changedValues(minMemory int) (values []*spillValue, growth int64) 
 	for _, v := range values {
 		v.needsCopy = v.needsCopy || !t.partialIDs[v.ValueID]
 	}
-	return values, growth
+	return values, growth - t.spreadGrowth
 }
 
 // relocate copies a value, including the transaction's changes, to a new id.

@@ -219,6 +219,15 @@ func TestSmallChangesOfManyKeysFitInMemory(t *testing.T) {
 			inMulti(numbered("EVAL redis.call('setbit',KEYS[1],7,1) 1 @%d\n", n)),
 		}},
 		{name: "numbers", prepare: sessions + "SET @1 1." + strings.Repeat("0", 4000), probe: "INCRBYFLOAT @1 1", requests: []string{renew}},
+		{
+			name: "later numbers", prepare: sessions + "SET @1 1." + strings.Repeat("0", 4000) + "x\nCOPY @1 @2 REPLACE", requests: []string{renew},
+			probe: "SETRANGE @1 4002 0\nINCRBYFLOAT @1 1\nSETRANGE @2 4002 0\nINCREX @2 BYFLOAT 1",
+		},
+		{ // In pages, these have an index that is larger than the document.
+			name:    "objects",
+			prepare: "JSON.SET @doc $ {" + numbered(`"m%d":1,`, 1400) + `"n":0}` + "\n" + each("r('copy',KEYS[1]..'doc',k,'replace')"),
+			probe:   probe("r('json.get',k)"), requests: []string{renew},
+		},
 		{name: "bitmaps", prepare: each("r('set',k,('x'):rep(24000))"), probe: probe("r('get',k)"), requests: []string{
 			inMulti(numbered("SETBIT @%d 140000 1\n", n)),
 		}},

@@ -98,3 +98,24 @@ func TestExpireFieldsRetainsNoValues(t *testing.T) {
 		t.Fatal(err)
 	}
 }
+
+// A copy would count as a modification for WATCH.
+func TestDeletingMissingEntriesCopiesNothing(t *testing.T) {
+	t.Parallel()
+	s, k, missing := openStore(t), key("s"), slices.Repeat([]StreamID{{Ms: 2}}, 200)
+	tx := s.NewTxn()
+	defer tx.Discard()
+	tx.WriteInParts(engine.PartBytes)
+	tx.Lock([]uint16{k.Slot}, true)
+	stream, err := OpenStream(tx, k)
+	if err := cmp.Or(err, stream.Create(0), stream.Add(StreamID{Ms: 1}, [][]byte{{'f'}, {'v'}}), stream.Save()); err != nil {
+		t.Fatal(err)
+	}
+	id := stream.rec.ID
+	tx.StartMeter(&smallMeter{used: 1 << 20, limit: 1 << 20})
+	err = errors.Join(stream.DeleteReferenced(missing, DropReferences, func(Outcome) {}),
+		stream.AcknowledgeAndDelete([]byte("g"), missing, DropReferences, func(Outcome) {}))
+	if err != nil || stream.rec.ID != id {
+		t.Errorf("got %v and id %d, want id %d", err, stream.rec.ID, id)
+	}
+}

@@ -13,7 +13,7 @@ func Spread(t *engine.Txn, k engine.Key, rec engine.Record) error {
 // spreadString moves an inline string to a chunk.
 func spreadString(t *engine.Txn, k engine.Key, rec engine.Record) error {
 	if _, number := ParseLongDouble(rec.Value); number {
-		return nil // increments read only inline values
+		return nil // older releases increment only inline values
 	}
 	s := String{txn: t, key: k, rec: rec}
 	if err := s.spreadOut(); err != nil {

@@ -229,8 +229,8 @@ func (s *Stream) Delete(ids []StreamID) (deleted int, err error) {
 
 // deletion deletes a sequence of entries by ID.
 type deletion struct {
-	s                        *Stream
-	firstDeleted, topDeleted bool
+	s                                    *Stream
+	anyDeleted, firstDeleted, topDeleted bool
 }
 
 // delete deletes the entry with the given ID and reports whether it existed.
@@ -250,6 +250,7 @@ func (d *deletion) delete(id StreamID) (ok bool, err error) {
 	s.invalidateReadAheads(id, id)
 	s.rec.Count--
 	s.maxDeleted = maxID(s.maxDeleted, id)
+	d.anyDeleted = true
 	d.firstDeleted = d.firstDeleted || id == s.first
 	d.topDeleted = d.topDeleted || id == s.top
 	return true, nil

@@ -115,6 +115,15 @@ func (r *referrers) save() error {
 	return nil
 }
 
+// beforeID prepares for the i-th ID of a command. Until the command has changed the stream, it must
+// not copy it, because that counts as a modification.
+func (r *referrers) beforeID(d *deletion, i int) error {
+	if !d.anyDeleted && len(r.changed) == 0 {
+		return nil
+	}
+	return d.s.expectMoreDrops(i+1, len(r.changed))
+}
+
 // DeleteReferenced deletes entries, handling consumer group references as specified, and calls fn
 // with the outcome for each. It saves the stream.
 func (s *Stream) DeleteReferenced(ids []StreamID, references References, fn func(Outcome)) error {
@@ -124,7 +133,7 @@ func (s *Stream) DeleteReferenced(ids []StreamID, references References, fn func
 	}
 	d := deletion{s: s}
 	for i, id := range ids {
-		if err := s.expectMoreDrops(i+1, len(r.changed)); err != nil {
+		if err := r.beforeID(&d, i); err != nil {
 			return err
 		}
 		_, there, err := s.entry(id)
@@ -164,7 +173,7 @@ func (s *Stream) AcknowledgeAndDelete(group []byte, ids []StreamID, references R
 	g := r.named(group)
 	d := deletion{s: s}
 	for i, id := range ids {
-		if err := s.expectMoreDrops(i+1, len(r.changed)); err != nil {
+		if err := r.beforeID(&d, i); err != nil {
 			return err
 		}
 		ok := false

@@ -74,6 +74,18 @@ func (s *String) Bytes() ([]byte, error) {
 	return s.Append(make([]byte, 0, s.Len()), 0, s.Len())
 }
 
+// NumberText returns the text that an increment parses: "0" for a missing key, and nothing for a
+// value that is too long to be a number.
+func (s *String) NumberText() ([]byte, error) {
+	switch {
+	case !s.found:
+		return []byte("0"), nil
+	case s.Len() > maxFloatText:
+		return nil, nil
+	}
+	return s.Bytes()
+}
+
 // Append appends the bytes in [from, to) to dst. The range must be within the value.
 func (s *String) Append(dst []byte, from, to int64) ([]byte, error) {
 	if !s.spread() {
@@ -247,9 +259,9 @@ func IncrByFloat(t *engine.Txn, k engine.Key, text []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	old := []byte("0")
-	if s.found {
-		old = s.rec.Value // empty for a chunked string, which then fails to parse
+	old, err := s.NumberText()
+	if err != nil {
+		return nil, err
 	}
 	a, ok := ParseLongDouble(old)
 	if !ok {

@@ -121,9 +121,10 @@ func increx(c *command.Ctx) {
 		c.Fail(err)
 		return
 	}
-	old := []byte("0")
-	if s.Exists() {
-		old, _ = s.Inline() // empty, and thus invalid, for a long string
+	old, err := s.NumberText()
+	if err != nil {
+		c.Fail(err)
+		return
 	}
 	skipped := o.nx && s.Exists() || o.xx && !s.Exists()
 	if skipped {
