@@ -81,7 +81,7 @@ func (s *String) NumberText() ([]byte, error) {
 	case !s.found:
 		return []byte("0"), nil
 	case s.Len() > maxFloatText:
-		return nil, nil
+		return []byte{}, nil // Increment.Add takes nil for a missing value
 	}
 	return s.Bytes()
 }
