@@ -37,6 +37,9 @@ const (
 // order matters: each check is meaningful only if the earlier ones have passed.
 func (x *executor) admit(c *conn, cmd *command.Command, n *footprint, enabled checks) (redirect string, v verdict) {
 	view := x.node.View()
+	if !view.Enabled() { // saves two calls per command
+		enabled &^= checkOwner | checkDecided
+	}
 	// Does this node serve the slots?
 	if enabled&checkOwner != 0 {
 		if redirect = x.routeView(view, c, n); redirect != "" {
@@ -63,13 +66,14 @@ func (x *executor) admit(c *conn, cmd *command.Command, n *footprint, enabled ch
 			return "", wouldBlock
 		}
 	}
+	open := view.Enabled() && hasOpenSlot(view, n)
 	// A request must not modify a key that MIGRATE is sending, or overtake clients that blocked on
 	// its keys earlier.
 	if enabled&checkKeyConflicts != 0 {
 		if c.wait = x.keyConflict(c, n); c.wait != nil {
 			return "", delayed
 		}
-		if hasOpenSlot(view, n) {
+		if open {
 			if redirect, v = x.awaitNoDuplicates(view, c, n); redirect != "" || v != proceed {
 				return redirect, v
 			}
@@ -77,7 +81,7 @@ func (x *executor) admit(c *conn, cmd *command.Command, n *footprint, enabled ch
 	}
 	// While Redis tools migrate a slot key by key, each key is on either the source or the target.
 	// A key that expires in transit is on neither, hence the wait above.
-	if enabled&checkPresence != 0 {
+	if enabled&checkPresence != 0 && open {
 		if redirect = x.routeOpen(view, c, n); redirect != "" {
 			if strings.HasPrefix(redirect, "ASK ") {
 				if redirect, v = x.awaitRedirect(c, n, redirect); v != proceed {

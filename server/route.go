@@ -18,11 +18,8 @@ const moved = "MOVED "
 // standalone node serves every request.
 
 // routeOpen routes a request based on which of its keys in open slots exist locally. A multi-slot
-// request runs only on a node that has all of its keys.
+// request runs only on a node that has all of its keys. hasOpenSlot must be true.
 func (x *executor) routeOpen(view *cluster.View, c *conn, n *footprint) (redirect string) {
-	if !hasOpenSlot(view, n) {
-		return ""
-	}
 	slot := n.keys[0].slot
 	existing, missing, other := x.present(view, c, n)
 	switch {
