@@ -8,8 +8,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/tools/bubble"
 )
 
@@ -118,5 +120,35 @@ func TestDrainAfterFailure(t *testing.T) {
 	}
 	if off, err := s.db.AppliedOffset(false); off != 0 || err != nil {
 		t.Errorf("applied %d, %v", off, err)
+	}
+}
+
+func TestFlushBeforeFirstDrainIsPartitioned(t *testing.T) {
+	t.Parallel()
+	o := Options{FS: vfs.NewMem(), RecordCacheBytes: 32 << 20, SeparateBytes: 1 << 20, Compression: "none"}
+	s := openTest(t, "d", o)
+	tx, value := s.NewTxn(), strings.Repeat("x", 4<<10)
+	for i := range 3000 {
+		name := fmt.Sprint(i)
+		tx.Lock([]uint16{key(name).Slot}, true)
+		mustPut(t, tx, name, value, 0)
+		if err := tx.Commit(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := s.Close(); err != nil {
+		t.Fatal(err)
+	}
+	s = openTest(t, "d", o)
+	for _, slot := range []uint16{0, keys.Slots - 1} {
+		if err := s.db.Delete(keys.AppendGarbage(nil, slot, 1), pebble.NoSync); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := s.db.Flush(); err != nil {
+		t.Fatal(err)
+	}
+	if n := s.db.Metrics().Levels[0].TablesFlushed; n < 2 {
+		t.Errorf("got %d tables, want one for each partition", n)
 	}
 }

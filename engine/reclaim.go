@@ -22,6 +22,8 @@ type reclaimer struct {
 	stall     writeStall    // see catchUp
 	ranges    atomic.Int64  // range deletions since the last flush that it has requested
 	freed     chan struct{} // signaled when a slot leaves busy
+	// allocatedBefore is allocated at the first range deletion since the last flush.
+	allocatedBefore atomic.Uint64
 
 	// Only run uses these.
 	backoff  reclaimBackoff

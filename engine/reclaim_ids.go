@@ -157,8 +157,18 @@ func (b *reclaimBatch) commit(t *Txn) error {
 	if b.ranges.Load() < maxMemtableRanges {
 		return nil
 	}
-	b.ranges.Store(0)
-	_, err := b.s.db.AsyncFlush()
+	return b.flushRanges()
+}
+
+// flushRanges flushes the range deletions. That deepens L0, and the resulting compaction would copy
+// the values that the following batches delete. It is deferred only if the number of ids is
+// falling, which cannot go on indefinitely.
+func (r *reclaimer) flushRanges() error {
+	r.ranges.Store(0)
+	if r.allocated.Load()-r.allocatedBefore.Load() < maxMemtableRanges/2 {
+		r.s.db.DeferCompactions()
+	}
+	_, err := r.s.db.AsyncFlush()
 	return storeerr.Wrap(err)
 }
 
@@ -214,7 +224,9 @@ func (b *reclaimBatch) remove(t *Txn, d deadID) {
 		lower, upper := d.Bounds(nil, nil)
 		t.touched.At(d.Slot)
 		t.set.AddUnindexed(writeset.Op{Kind: writeset.OpDeleteRange, Slot: d.Slot, Key: lower, Val: upper})
-		b.ranges.Add(1)
+		if b.ranges.Add(1) == 1 {
+			b.allocatedBefore.Store(b.allocated.Load())
+		}
 	} else {
 		for _, key := range d.subs {
 			t.write(writeset.OpDelete, d.Slot, key, nil)

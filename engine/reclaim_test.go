@@ -297,3 +297,15 @@ func TestWritesWaitForLaggingReclaimer(t *testing.T) {
 		return deletion && !write
 	})
 }
+
+func TestOnlyShrinkingDefersCompactions(t *testing.T) {
+	t.Parallel()
+	s := openTest(t, "d", testOptions(vfs.NewMem()))
+	r := &reclaimer{s: s}
+	defers := func() bool { return r.flushRanges() == nil && s.db.CompactionLoad().Paused }
+	if r.allocated.Store(maxMemtableRanges); defers() {
+		t.Error("replacing collections has deferred compactions")
+	}
+	r.allocatedBefore.Store(maxMemtableRanges)
+	poll.Until(t, "deleting collections defers compactions", defers)
+}

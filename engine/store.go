@@ -294,6 +294,8 @@ func (s *Store) startWorkers() {
 	if s.o.ReadOnly {
 		return
 	}
+	// Range deletions and compactions do not wait for the first drain.
+	s.db.Repartition(s.drainer.threshold(), s.counters.SlotsWithKeys)
 	s.workers.Go(s.admission.run)
 	s.workers.Go(s.dropper.run)
 	s.workers.Go(s.drainer.run)

@@ -6,9 +6,11 @@ package lsm
 import (
 	"context"
 	"encoding/binary"
+	"github.com/cairndb/cairn/engine/wake"
 	"log/slog"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -75,6 +77,7 @@ type DB struct {
 
 	smallVolume        bool // see Partitions
 	pacingSuspended    atomic.Bool
+	deferredUntil      atomic.Int64          // see DeferCompactions
 	bounded, nearLimit atomic.Bool           // see SetBounded and SetNearLimit
 	partitionEnds      atomic.Pointer[[]int] // see Repartition
 	// rewriteAfter is the earliest time for the next blob file rewrite, by wake.Nanos.
@@ -150,14 +153,23 @@ func (d *DB) apply(b *pebble.Batch) error {
 // SuspendPacing sets whether compactions run at full speed regardless of the load.
 func (d *DB) SuspendPacing(suspend bool) { d.pacingSuspended.Store(suspend) }
 
+// compactionDeferral is how long a call of DeferCompactions has effect.
+const compactionDeferral = time.Second
+
+// DeferCompactions briefly keeps compactions from starting, because they would copy data whose
+// tombstones are about to be flushed. It has no effect while L0 is deep or disk space is low.
+func (d *DB) DeferCompactions() { d.deferredUntil.Store(wake.Nanos() + int64(compactionDeferral)) }
+
 // CompactionLoad returns the load by which compactions are paced.
 func (d *DB) CompactionLoad() compaction.Load {
 	if d.o.Load == nil {
 		return compaction.Load{}
 	}
 	load := d.o.Load()
-	load.Paused = d.compactionsPaused()
-	load.Reclaiming = load.Reclaiming || d.lowSpace() || d.pacingSuspended.Load() || d.nearLimit.Load()
+	needsSpace := d.lowSpace() || d.nearLimit.Load()
+	deferred := !needsSpace && load.Depth < d.o.L0Sublevels/2 && wake.Nanos() < d.deferredUntil.Load()
+	load.Paused = deferred || d.compactionsPaused()
+	load.Reclaiming = load.Reclaiming || needsSpace || d.pacingSuspended.Load()
 	return load
 }
 

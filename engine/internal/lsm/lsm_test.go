@@ -2,6 +2,7 @@ package lsm
 
 import (
 	"errors"
+	"github.com/cairndb/cairn/engine/internal/compaction"
 	"log/slog"
 	"math"
 	"strings"
@@ -133,4 +134,23 @@ func TestRewritesOverdue(t *testing.T) {
 	if db.rewriteAfter.Store(math.MaxInt64); overdue(1000, 500) {
 		t.Error("rewrites are overdue although they are paused")
 	}
+}
+
+func TestDeferCompactions(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		for _, c := range []struct {
+			depth             int
+			after             time.Duration
+			nearLimit, paused bool
+		}{{depth: 3, paused: true}, {depth: 4}, {nearLimit: true}, {after: compactionDeferral}} {
+			db := &DB{o: testOptions(nil)}
+			db.o.Load = func() compaction.Load { return compaction.Load{Depth: c.depth} }
+			db.SetNearLimit(c.nearLimit)
+			db.DeferCompactions()
+			if time.Sleep(c.after); db.CompactionLoad().Paused != c.paused {
+				t.Errorf("%+v: got the opposite", c)
+			}
+		}
+	})
 }

@@ -37,7 +37,10 @@ const (
 	maxSweepCost = 8
 	// lowSpaceFactor multiplies sweepShare and maxSweepCost while disk space is low.
 	lowSpaceFactor = 16
-	// sweepIdleFactor is the pause after a step, as a multiple of the step's duration.
+	// minPause is the shortest pause after a step, in which Pebble computes the new estimates.
+	minPause = 10 * time.Millisecond
+	// sweepIdleFactor is the pause after a step that has competed with requests, as a multiple of
+	// the step's duration.
 	sweepIdleFactor = 2
 	// flushAfter is the delay after which even small memtables are flushed, to persist their
 	// tombstones.
@@ -76,6 +79,8 @@ type Sweeper struct {
 	deadRanges deadRanges
 	// skipPolls is the number of polls until the next search of the tables. Only Run uses it.
 	skipPolls int
+	// steps counts the tables that sweep has compacted. Only Run uses it.
+	steps int
 }
 
 // New returns a Sweeper that does nothing until Run is called.
@@ -111,7 +116,7 @@ func (s *Sweeper) Run(stop <-chan struct{}) {
 		case now := <-time.After(pause):
 			flush.poll(s, now)
 		}
-		start := time.Now()
+		start, activity, steps := time.Now(), s.db.CompactionLoad().Activity, s.steps
 		s.db.SuspendPacing(false)
 		size, peak := s.o.Sizes()
 		overwritten.observe(size, peak)
@@ -135,8 +140,21 @@ func (s *Sweeper) Run(stop <-chan struct{}) {
 			pause = errorBackoff
 			continue
 		}
-		pause = max(pollInterval, sweepIdleFactor*time.Since(start))
+		pause = pauseAfter(time.Since(start), s.steps != steps, s.db.CompactionLoad().Activity != activity)
 	}
+}
+
+// pauseAfter returns the pause after a poll. If the poll has swept a table, more are likely to be
+// due. active reports whether the store has served requests meanwhile.
+func pauseAfter(took time.Duration, swept, active bool) time.Duration {
+	pause := pollInterval
+	if swept {
+		pause = minPause
+	}
+	if active {
+		pause = max(pause, sweepIdleFactor*took)
+	}
+	return pause
 }
 
 // reclaimFlush flushes the memtables some time after ids were reclaimed. Pebble does that itself
@@ -170,6 +188,7 @@ func (s *Sweeper) sweep(ctx context.Context) (clean bool, err error) {
 	if !s.request() {
 		return false, nil
 	}
+	s.steps++
 	return false, s.compactTableAt(ctx, start)
 }
 

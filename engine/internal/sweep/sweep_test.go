@@ -83,3 +83,16 @@ func TestRequestSuspendsPacing(t *testing.T) {
 		t.Error("pacing is not suspended")
 	}
 }
+
+func TestPauseAfterPoll(t *testing.T) {
+	t.Parallel()
+	const took = 100 * time.Millisecond
+	for _, c := range []struct {
+		swept, active bool
+		want          time.Duration
+	}{{false, false, pollInterval}, {false, true, pollInterval}, {true, true, 2 * took}, {true, false, minPause}} {
+		if got := pauseAfter(took, c.swept, c.active); got != c.want {
+			t.Errorf("%+v: got %v", c, got)
+		}
+	}
+}
