@@ -19,6 +19,7 @@ type reclaimer struct {
 	allocated atomic.Uint64 // number of ids that commits have allocated
 	working   atomic.Bool   // set during a batch
 	flushing  atomic.Bool   // set while reclaimDBs runs
+	deferring atomic.Bool   // the current backlog has deferred compactions
 	stall     writeStall    // see catchUp
 	ranges    atomic.Int64  // range deletions since the last flush that it has requested
 	freed     chan struct{} // signaled when a slot leaves busy
@@ -128,6 +129,9 @@ func (r *reclaimer) catchUp(batch func() bool) {
 	for start := time.Now(); r.mayReclaim() && time.Since(start) < reclaimTurn; {
 		r.stall.set(stored()-r.caughtUp > maxReclaimDebt)
 		if r.behind = batch(); !r.behind {
+			if r.deferring.Swap(false) { // the next poll may find a backlog again
+				r.s.db.DeferCompactions(reclaimPoll * 3 / 2)
+			}
 			return
 		}
 	}

@@ -28,6 +28,8 @@ const (
 	batchKeyBytes = 128 << 10
 	// maxMemtableRanges is the number of range deletions after which the memtable is flushed.
 	maxMemtableRanges = 4096
+	// compactionDeferral is how long compactions wait for the next such flush.
+	compactionDeferral = time.Second
 )
 
 // deadID is an id that has a garbage marker.
@@ -166,7 +168,8 @@ func (b *reclaimBatch) commit(t *Txn) error {
 func (r *reclaimer) flushRanges() error {
 	r.ranges.Store(0)
 	if r.allocated.Load()-r.allocatedBefore.Load() < maxMemtableRanges/2 {
-		r.s.db.DeferCompactions()
+		r.deferring.Store(true)
+		r.s.db.DeferCompactions(compactionDeferral)
 	}
 	_, err := r.s.db.AsyncFlush()
 	return storeerr.Wrap(err)

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"testing"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -308,4 +309,7 @@ func TestOnlyShrinkingDefersCompactions(t *testing.T) {
 	}
 	r.allocatedBefore.Store(maxMemtableRanges)
 	poll.Until(t, "deleting collections defers compactions", defers)
+	s.db.DeferCompactions(time.Hour)
+	r.catchUp(func() bool { return false })
+	poll.Until(t, "the deferral ends with the backlog", func() bool { return !s.db.CompactionLoad().Paused })
 }

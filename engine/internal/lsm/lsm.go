@@ -6,7 +6,6 @@ package lsm
 import (
 	"context"
 	"encoding/binary"
-	"github.com/cairndb/cairn/engine/wake"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -21,6 +20,7 @@ import (
 	"github.com/cairndb/cairn/engine/internal/tables"
 	"github.com/cairndb/cairn/engine/internal/timeslice"
 	wal "github.com/cairndb/cairn/engine/log"
+	"github.com/cairndb/cairn/engine/wake"
 )
 
 // Options configure a DB.
@@ -153,12 +153,9 @@ func (d *DB) apply(b *pebble.Batch) error {
 // SuspendPacing sets whether compactions run at full speed regardless of the load.
 func (d *DB) SuspendPacing(suspend bool) { d.pacingSuspended.Store(suspend) }
 
-// compactionDeferral is how long a call of DeferCompactions has effect.
-const compactionDeferral = time.Second
-
-// DeferCompactions briefly keeps compactions from starting, because they would copy data whose
-// tombstones are about to be flushed. It has no effect while L0 is deep or disk space is low.
-func (d *DB) DeferCompactions() { d.deferredUntil.Store(wake.Nanos() + int64(compactionDeferral)) }
+// DeferCompactions keeps compactions from starting for the given time, which replaces any earlier
+// one. It has no effect while L0 is deep or disk space is low.
+func (d *DB) DeferCompactions(by time.Duration) { d.deferredUntil.Store(wake.Nanos() + int64(by)) }
 
 // CompactionLoad returns the load by which compactions are paced.
 func (d *DB) CompactionLoad() compaction.Load {

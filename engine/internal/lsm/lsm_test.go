@@ -2,7 +2,6 @@ package lsm
 
 import (
 	"errors"
-	"github.com/cairndb/cairn/engine/internal/compaction"
 	"log/slog"
 	"math"
 	"strings"
@@ -12,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/cairndb/cairn/engine/internal/compaction"
 	"github.com/cairndb/cairn/engine/internal/storeerr"
 	"github.com/cairndb/cairn/engine/internal/storefs"
 	"github.com/cairndb/cairn/engine/keys"
@@ -143,11 +143,11 @@ func TestDeferCompactions(t *testing.T) {
 			depth             int
 			after             time.Duration
 			nearLimit, paused bool
-		}{{depth: 3, paused: true}, {depth: 4}, {nearLimit: true}, {after: compactionDeferral}} {
+		}{{depth: 3, paused: true}, {depth: 4}, {nearLimit: true}, {after: time.Second}} {
 			db := &DB{o: testOptions(nil)}
 			db.o.Load = func() compaction.Load { return compaction.Load{Depth: c.depth} }
 			db.SetNearLimit(c.nearLimit)
-			db.DeferCompactions()
+			db.DeferCompactions(time.Second)
 			if time.Sleep(c.after); db.CompactionLoad().Paused != c.paused {
 				t.Errorf("%+v: got the opposite", c)
 			}

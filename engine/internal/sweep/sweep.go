@@ -147,14 +147,13 @@ func (s *Sweeper) Run(stop <-chan struct{}) {
 // pauseAfter returns the pause after a poll. If the poll has swept a table, more are likely to be
 // due. active reports whether the store has served requests meanwhile.
 func pauseAfter(took time.Duration, swept, active bool) time.Duration {
-	pause := pollInterval
-	if swept {
-		pause = minPause
+	switch {
+	case active:
+		return max(pollInterval, sweepIdleFactor*took)
+	case swept:
+		return minPause
 	}
-	if active {
-		pause = max(pause, sweepIdleFactor*took)
-	}
-	return pause
+	return pollInterval
 }
 
 // reclaimFlush flushes the memtables some time after ids were reclaimed. Pebble does that itself
@@ -210,7 +209,7 @@ func (s *Sweeper) compactTableAt(ctx context.Context, key []byte) error {
 // no compaction is running, which may never happen while they are paced.
 func (s *Sweeper) request() bool {
 	s.db.SuspendPacing(true)
-	return !s.o.Busy() && !s.db.FS().Full() &&
+	return !s.o.Busy() && !s.db.FS().Full() && !s.db.CompactionLoad().Paused &&
 		s.db.Metrics().Compact.NumInProgress == 0
 }
 

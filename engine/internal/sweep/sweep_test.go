@@ -82,15 +82,19 @@ func TestRequestSuspendsPacing(t *testing.T) {
 	if !db.CompactionLoad().Reclaiming {
 		t.Error("pacing is not suspended")
 	}
+	s := New(db, Options{Busy: func() bool { return false }})
+	if db.DeferCompactions(time.Hour); s.request() {
+		t.Error("a sweep has started while compactions are deferred")
+	}
 }
 
 func TestPauseAfterPoll(t *testing.T) {
 	t.Parallel()
-	const took = 100 * time.Millisecond
+	const took = 3 * pollInterval
 	for _, c := range []struct {
 		swept, active bool
 		want          time.Duration
-	}{{false, false, pollInterval}, {false, true, pollInterval}, {true, true, 2 * took}, {true, false, minPause}} {
+	}{{false, false, pollInterval}, {false, true, 2 * took}, {true, true, 2 * took}, {true, false, minPause}} {
 		if got := pauseAfter(took, c.swept, c.active); got != c.want {
 			t.Errorf("%+v: got %v", c, got)
 		}
