@@ -116,7 +116,12 @@ func (s *Sweeper) Run(stop <-chan struct{}) {
 		case now := <-time.After(pause):
 			flush.poll(s, now)
 		}
-		start, activity, steps := time.Now(), s.db.CompactionLoad().Activity, s.steps
+		load := s.db.CompactionLoad()
+		if load.Paused { // a sweep is likely to be due as soon as a deferral ends
+			pause = pollInterval / 20
+			continue
+		}
+		start, steps := time.Now(), s.steps
 		s.db.SuspendPacing(false)
 		size, peak := s.o.Sizes()
 		overwritten.observe(size, peak)
@@ -140,7 +145,7 @@ func (s *Sweeper) Run(stop <-chan struct{}) {
 			pause = errorBackoff
 			continue
 		}
-		pause = pauseAfter(time.Since(start), s.steps != steps, s.db.CompactionLoad().Activity != activity)
+		pause = pauseAfter(time.Since(start), s.steps != steps, s.db.CompactionLoad().Activity != load.Activity)
 	}
 }
 
