@@ -117,7 +117,7 @@ var dataTypes = []Difference{
 	{
 		Name:     "encoding after SORT",
 		Commands: "object|encoding",
-		Cairn:    "`SORT` does not convert a sorted set to a `skiplist`.",
+		Cairn:    "`SORT` does not convert a sorted set to a `skiplist`, so a small one still stores a score of `-0` as `0`.",
 		Note:     "Reads do not modify data.",
 		match: func(x Exchange) bool {
 			// These are the only sorted sets that the tester passes to SORT; a script can create

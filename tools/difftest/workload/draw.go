@@ -77,6 +77,11 @@ func (g *Generator) draw(name string) string {
 		return g.item()
 	case "score":
 		return g.mixed(6, floats, func() string { return strconv.Itoa(g.rng.IntN(9) - 4) })
+	case "sortscore": // only a skiplist keeps the sign of -0, and the encodings differ after SORT
+		if score := g.draw("score"); score != "-0" {
+			return score
+		}
+		return "0"
 	case "scorelimit":
 		return g.mixed(6, scoreLimits, func() string { return g.pick([]string{"", "", "("}) + strconv.Itoa(g.rng.IntN(9)-4) })
 	case "bittype":

@@ -246,7 +246,7 @@ var families = map[string][]string{
 		"1 SORT_RO <sortable> BY <sortby> [LIMIT <index> <index>] [DESC] (GET <sortget>)*",
 		"1 SORT <list> BY nosort [LIMIT <index> <index>] [DESC] [ALPHA] [STORE <list>]",
 		"1 (SORT|SORT_RO) <sortzset> (BY nosort|ALPHA|BY nosort ALPHA) [LIMIT <index> <index>] [DESC] [GET <sortget>]",
-		"1 ZADD <sortzset> (<score> <member>)+",
+		"1 ZADD <sortzset> (<sortscore> <member>)+",
 		"4 (SORT|SORT_RO) <sortable> [BY <sortby>] [ALPHA] [LIMIT 0 <few>] [(ASC|DESC)] (GET <sortget>)*",
 		"2 SORT <sortable> ALPHA [LIMIT 0 <few>] [(ASC|DESC)] (GET <sortget>)* [STORE <other>]",
 		"4 RPUSH <sortlist> <small>+",
