@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -21,7 +22,8 @@ type asynqJob struct {
 	at      asynq.RedisConnOpt
 	servers []*asynq.Server
 	end     context.CancelFunc
-	queued  chan int // receives the total once all tasks are enqueued
+	queued  chan int    // receives the total once all tasks are enqueued
+	waiting atomic.Bool // the task that blocks has started
 
 	mu   sync.Mutex
 	done map[string]int // number of completions per task
@@ -64,6 +66,7 @@ func startAsynq(t *testing.T, mode string, nodes ...*testnode.Node) *asynqJob {
 func (j *asynqJob) handle(ctx context.Context, task *asynq.Task) error {
 	id, _ := asynq.GetTaskID(ctx)
 	if task.Type() == "wait" { // blocks until it is cancelled
+		j.waiting.Store(true)
 		<-ctx.Done()
 	}
 	if retried, _ := asynq.GetRetryCount(ctx); task.Type() == "second try" && retried == 0 {
@@ -158,6 +161,8 @@ func (j *asynqJob) checkCancellation(inspector *asynq.Inspector) {
 	if _, err := client.Enqueue(task, asynq.TaskID("waits"), asynq.Timeout(time.Minute), asynq.MaxRetry(0)); err != nil {
 		j.t.Fatal(err)
 	}
+	// asynq never calls the handler of a task that is cancelled right after it was dequeued.
+	poll.Within(j.t, "the task starts", time.Minute, j.waiting.Load)
 	poll.Within(j.t, "a task is cancelled", time.Minute, func() bool {
 		if err := inspector.CancelProcessing("waits"); err != nil {
 			return false
