@@ -11,10 +11,10 @@ func Pow(x, y float64) float64 {
 	case y == 0.5 && x >= 0:
 		return math.Sqrt(x)
 	case x == 0 || x == 1 || y == 0 || x-x != 0 || y-y != 0 || x < 0 && y != math.Trunc(y):
-		if power := math.Pow(x, y); power == power || x != x || y != y {
+		if power := math.Pow(x, y); power == power {
 			return power
 		}
-		return math.Copysign(math.NaN(), -1) // x86 generates a negative NaN
+		return nanPower(x, y)
 	}
 	size := math.Abs(x)
 	var power float64
@@ -27,6 +27,19 @@ func Pow(x, y float64) float64 {
 		return -power
 	}
 	return power
+}
+
+// nanPower returns the NaN that glibc's pow returns on x86. Scripts can print its sign.
+func nanPower(x, y float64) float64 {
+	switch {
+	case math.IsNaN(x) && math.Abs(math.Mod(y, 2)) == 1:
+		return math.Abs(x)
+	case math.IsNaN(x):
+		return x
+	case math.IsNaN(y):
+		return y
+	}
+	return math.Copysign(math.NaN(), -1)
 }
 
 // wide is a double-double number with about 100 bits of precision: hi, and the remainder lo.
