@@ -126,6 +126,7 @@ var (
 	announcePort        = intOf("cluster-announce-port")
 	announceBusPort     = intOf("cluster-announce-bus-port")
 	announceHostname    = textOf("cluster-announce-hostname")
+	clusterHostLabel    = textOf("cluster-host-label")
 	clusterSeeds        = textOf("cluster-seeds")
 	dnsServer           = textOf("cluster-dns-server")
 	endpointType        = textOf("cluster-preferred-endpoint-type")
@@ -507,6 +508,9 @@ func (c *Config) ClusterAnnounceBusPort() int { return int(announceBusPort.of(c)
 
 // ClusterAnnounceHostname returns the hostname advertised in addition to the address, or "".
 func (c *Config) ClusterAnnounceHostname() string { return announceHostname.of(c) }
+
+// ClusterHostLabel returns the name of the machine that the node runs on, or "".
+func (c *Config) ClusterHostLabel() string { return clusterHostLabel.of(c) }
 
 // ClusterSeeds returns the bus addresses (host:port) at which to discover other cluster nodes.
 func (c *Config) ClusterSeeds() []string {

@@ -50,6 +50,16 @@ func address(v value) error {
 	return nil
 }
 
+// maxHostLabel is the length limit of a DNS name, and so of a Kubernetes node's name.
+const maxHostLabel = 253
+
+func hostLabel(v value) error {
+	if len(v.text) > maxHostLabel || !isValidHostText(v.text) {
+		return fmt.Errorf("argument must be at most %d printable ASCII characters, without spaces, commas or @", maxHostLabel)
+	}
+	return nil
+}
+
 func isValidHostText(host string) bool {
 	return len(host) <= maxHostname && !strings.ContainsFunc(host, func(r rune) bool { return r <= ' ' || r > '~' || r == ',' || r == '@' })
 }

@@ -10,7 +10,7 @@ import (
 var perNode = []string{
 	"port", "tls-port", "cluster-port", "bind", "bind-source-addr", "unixsocket", "metrics-address", "pprof-address",
 	"dir", "pidfile", "logfile", "audit-file", "aclfile", "cluster-config-file", "daemonize", "supervised",
-	"cluster-enabled", "replicaof", "replica-announce-ip", "replica-announce-port", "availability-zone",
+	"cluster-enabled", "replicaof", "replica-announce-ip", "replica-announce-port", "availability-zone", "cluster-host-label",
 }
 
 var secrets = []string{"requirepass", "masterauth", "tls-key-file-pass", "tls-client-key-file-pass", "cluster-bus-secret"}

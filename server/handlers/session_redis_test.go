@@ -381,7 +381,7 @@ var cairnFields = []string{
 	"client_memory_limit", "client_memory_request_limit", "client_memory_reserved", "client_memory_waiting",
 	"client_memory_waits", "client_memory_rejections",
 	"eventloop_worker_handovers", "eventloop_lock_collisions", "eventloop_connection_moves",
-	"cairn_version", "go_version", "listener0", "availability_zone", "expired_subkeys", "expired_fields", "import_clients", "import_mode_active", "total_blocking_keys", "total_blocking_keys_on_nokey",
+	"cairn_version", "go_version", "listener0", "availability_zone", "host_label", "expired_subkeys", "expired_fields", "import_clients", "import_mode_active", "total_blocking_keys", "total_blocking_keys_on_nokey",
 	"acl_access_denied_auth", "acl_access_denied_cmd", "acl_access_denied_key", "acl_access_denied_channel", "acl_access_denied_db", "slowed_logins", "module"}
 
 func TestInfoHasRedisFields(t *testing.T) {

@@ -60,6 +60,7 @@ type NodeEntry struct {
 	ID, addr string
 	bus      string // the bus port; empty if it is the client port + 10000
 	hostname string
+	ip       string // as announced; empty until the node has met another
 	flags    []string
 	Primary  string // the primary's ID; empty for a primary
 	Slots    []slotRange
@@ -323,6 +324,7 @@ func parseNodes(text, addr string) (nodes []NodeEntry) {
 		}
 		n := NodeEntry{ID: fields[0], flags: strings.Split(fields[2], ","), pingSent: Number(fields[4])}
 		n.addr = nodeAddress(fields[1], addr, n.is("myself"))
+		n.ip, _, _ = net.SplitHostPort(nodeAddress(fields[1], "", false))
 		n.bus = busPort(fields[1])
 		if parts := strings.Split(fields[1], ","); len(parts) > 1 {
 			n.hostname = parts[1]

@@ -1,7 +1,9 @@
 package admin
 
 import (
+	"cmp"
 	"fmt"
+	"net"
 	"slices"
 	"strings"
 
@@ -19,11 +21,19 @@ type zoneReport struct {
 	Reasons  []string `json:"reasons,omitempty"` // why the cluster would not survive
 }
 
-func (answer *NodeState) zone() string { return answer.fields["availability_zone"] }
+// Zone returns the node's availability-zone, or "".
+func (answer *NodeState) Zone() string { return answer.fields["availability_zone"] }
+
+// Host identifies the machine that the node runs on: by its cluster-host-label or, without one, by
+// the address that it announces or at which it was queried.
+func (answer *NodeState) Host() string {
+	queried, _, _ := net.SplitHostPort(answer.Addr)
+	return cmp.Or(answer.fields["host_label"], answer.Self().ip, queried)
+}
 
 // outside reports whether the node responds and is known to be in another zone. answer may be nil.
 func (answer *NodeState) outside(zone string) bool {
-	return answer != nil && answer.zone() != "" && answer.zone() != zone
+	return answer != nil && answer.Zone() != "" && answer.Zone() != zone
 }
 
 // checkZones assesses the loss of each zone. It adds no warning, because a cluster in one or two
@@ -34,7 +44,7 @@ func (a *assessment) checkZones() {
 	}
 	var names []string
 	for _, n := range a.byID {
-		names = append(names, n.zone())
+		names = append(names, n.Zone())
 	}
 	slices.Sort(names)
 	for _, name := range slices.Compact(names) {
@@ -51,7 +61,7 @@ func (a *assessment) assessZone(name string) zoneReport {
 	z, remaining := zoneReport{Name: name}, int64(0)
 	for _, n := range a.byID {
 		switch votes := n.votes(a.base); {
-		case n.zone() == name:
+		case n.Zone() == name:
 			z.Nodes++
 			if votes {
 				z.Voters++

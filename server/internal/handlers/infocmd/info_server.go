@@ -51,6 +51,7 @@ func infoServer(n *node.Node, w *infoWriter) {
 	}
 	w.flag("io_threads_active", n.Config.IOThreads() > 1)
 	w.field("availability_zone", n.Config.AvailabilityZone())
+	w.field("host_label", n.Config.ClusterHostLabel())
 	for i, l := range listeners(n) {
 		w.field(fmt.Sprintf("listener%d", i), l)
 	}
