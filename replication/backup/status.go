@@ -21,6 +21,9 @@ type Status struct {
 	LastSnapshot   time.Time     // zero if none
 	Snapshotting   bool
 	LastError      string
+	// SnapshotError and CleanupError describe failures that do not stop the log archive. Cleanup
+	// comprises merges of log pieces, prunes and renewals of object locks.
+	SnapshotError, CleanupError string
 	// Conflict describes a conflict between histories of the line that this node archives, and is
 	// empty if there is none. See repo.Conflict.
 	Conflict string
