@@ -1,12 +1,9 @@
 package installtest
 
 import (
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
-	"runtime"
 	"strings"
 	"sync"
 	"syscall"
@@ -17,9 +14,10 @@ import (
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
-// dist is the directory of the packages, which are built on first use.
+// dist holds the packages, which are built on first use.
 var dist struct {
 	sync.Once
+	Packages
 	dir string
 	err error
 }
@@ -32,30 +30,22 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-func packages(t *testing.T) string {
+// packages returns packages of the binary that the tests have already built.
+func packages(t *testing.T) Packages {
 	t.Helper()
-	dist.Do(func() { dist.err = makePackages() })
+	program := testnode.Binary(t)
+	dist.Do(func() { dist.err = makeDist(program) })
 	if dist.err != nil {
 		t.Fatal(dist.err)
 	}
-	return dist.dir
+	return dist.Packages
 }
 
-// makePackages packages the binary that the tests have already built.
-func makePackages() error {
-	root, err1 := testnode.ModuleRoot()
-	program, err2 := testnode.Build()
-	var err3 error
-	dist.dir, err3 = os.MkdirTemp("", "cairn-dist")
-	if err := errors.Join(err1, err2, err3); err != nil {
-		return err
+func makeDist(program string) (err error) {
+	if dist.dir, err = os.MkdirTemp("", "cairn-dist"); err == nil {
+		dist.Packages, err = MakePackages(dist.dir, program)
 	}
-	cmd := exec.Command("go", "run", ".", "-out", dist.dir, "-version", "v1.1.0", "-platforms", "linux/"+runtime.GOARCH, "-program", program, "-only", "deb,image")
-	cmd.Dir, cmd.Env = filepath.Join(root, "tools", "packages"), append(os.Environ(), "SOURCE_DATE_EPOCH=1700000000")
-	if text, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("%w\n%s", err, text)
-	}
-	return nil
+	return err
 }
 
 // repackageAsOlder is a script that repackages new.deb with an earlier version number. The user
@@ -77,7 +67,7 @@ func TestDebianPackage(t *testing.T) {
 	testnode.Parallel(t)
 	testnode.Peer(t, "dpkg-deb")
 	m := newMachine(t)
-	m.put(filepath.Join(packages(t), "cairn_1.1.0_"+runtime.GOARCH+".deb"), "/tmp/new.deb")
+	m.put(packages(t).Deb, "/tmp/new.deb")
 	m.run(repackageAsOlder)
 
 	if out := m.run("dpkg -i /tmp/old.deb"); !strings.Contains(out, "systemctl enable --now cairn") {
@@ -133,21 +123,22 @@ func TestImage(t *testing.T) {
 	if os.Getuid() != 0 {
 		testnode.Missing(t, "running the image in a chroot requires root")
 	}
-	image := unpackImage(t, filepath.Join(packages(t), "cairn_1.1.0_image.tar"))
+	image, err := UnpackImage(packages(t).Image, t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
 	port, err := testnode.FreePort()
 	if err != nil {
 		t.Fatal(err)
 	}
-	conf := image.config.Config
-	args := append(append([]string{}, conf.Entrypoint[1:]...), conf.Cmd...)
-	cmd := exec.Command(conf.Entrypoint[0], append(args, "--port", fmt.Sprint(port), "--bind", "127.0.0.1")...)
+	args := append(append([]string{}, image.Entrypoint[1:]...), image.Cmd...)
+	cmd := exec.Command(image.Entrypoint[0], append(args, "--port", fmt.Sprint(port), "--bind", "127.0.0.1")...)
 	testnode.DieWithParent(cmd)
-	var uid, gid uint32
-	if _, err := fmt.Sscanf(conf.User, "%d:%d", &uid, &gid); err != nil || uid == 0 {
-		t.Fatalf("the image's user is %q: %v", conf.User, err)
+	if image.UID == 0 {
+		t.Fatal("the image runs as root")
 	}
-	cmd.SysProcAttr.Chroot, cmd.SysProcAttr.Credential = image.root, &syscall.Credential{Uid: uid, Gid: gid}
-	cmd.Dir, cmd.Env = conf.WorkingDir, append(conf.Env, "TZ=Asia/Tokyo")
+	cmd.SysProcAttr.Chroot, cmd.SysProcAttr.Credential = image.Root, &syscall.Credential{Uid: image.UID, Gid: image.GID}
+	cmd.Dir, cmd.Env = image.WorkingDir, append(image.Env, "TZ=Asia/Tokyo")
 	var log strings.Builder
 	cmd.Stdout, cmd.Stderr = &log, &log
 	if err := cmd.Start(); err != nil {

@@ -2,8 +2,6 @@ package installtest
 
 import (
 	"fmt"
-	"path/filepath"
-	"runtime"
 	"strconv"
 	"strings"
 	"testing"
@@ -26,7 +24,7 @@ func TestProxyService(t *testing.T) {
 	testnode.Parallel(t)
 	testnode.Peer(t, "dpkg-deb")
 	m := newMachine(t)
-	m.put(filepath.Join(packages(t), "cairn_1.1.0_"+runtime.GOARCH+".deb"), "/tmp/new.deb")
+	m.put(packages(t).Deb, "/tmp/new.deb")
 	m.run(fakeSystemd)
 	m.run("dpkg -i /tmp/new.deb && test root:600 = $(stat -c %U:%a /etc/cairn/proxy.env)")
 	t.Run("unit", func(t *testing.T) { m.verify(t, "cairn-proxy.service") })
