@@ -69,6 +69,7 @@ var (
 	backupState    = gauge("cairn_backup_state", "1 for the current backup state: off, ok, behind, or hole (part of the log is missing)", "state")
 	backupConflict = gauge("cairn_backup_conflict", "1 if the backup of this node's shard has conflicting histories, so that a restore must choose one")
 	backupLag      = gauge("cairn_backup_lag_seconds", "Age of the latest restorable point in time; absent if there is none")
+	backupInterval = gauge("cairn_backup_snapshot_interval_seconds", "Value of backup-snapshot-interval; absent unless this node archives its shard")
 	latencyBuckets = func() (ends []uint64) { // in ns, matching LATENCY HISTOGRAM
 		for end := uint64(1) << 10; end <= 1<<30; end *= 2 {
 			ends = append(ends, end)
@@ -199,6 +200,9 @@ func (s *scrape) backup() {
 	now := s.text("backup_state")
 	for _, state := range []string{backup.StateOff, backup.StateOK, backup.StateBehind, backup.StateHole} {
 		s.add(backupState, boolValue(state == now), state)
+	}
+	if now != backup.StateOff {
+		s.add(backupInterval, s.node.Config.BackupSnapshotInterval().Seconds())
 	}
 	s.add(backupConflict, boolValue(s.text("backup_conflict") != ""))
 	if ms, ok := number(s.info["backup_lag_ms"]); ok && ms >= 0 {

@@ -84,6 +84,8 @@ func (c collector) read() []prometheus.Metric {
 	s.errors()
 	s.databases()
 	s.replication()
+	s.membership()
+	s.redundancy()
 	s.slow()
 	s.backup()
 	return s.all
