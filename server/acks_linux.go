@@ -37,7 +37,7 @@ func (l *loop) expireAcks() {
 	timeout := l.srv.conf.ReplicationAcksTimeout()
 	for _, c := range l.parked {
 		if !c.removed && c.barrier <= stable && l.now.Sub(c.parkedAt) > timeout && l.x.awaitsAcks(c) {
-			c.fail(&c.unstable, resp.ErrNotAcked)
+			c.fail(l.x.node, &c.unstable, resp.ErrNotAcked)
 			c.barrier = 0
 		}
 	}

@@ -43,7 +43,7 @@ func (d *netDriver) block(c *conn) verdict {
 	x := d.executors.Get().(*executor)
 	defer d.executors.Put(x)
 	if text := x.waitSendable(d.srv.node.Context(), c.store, c); text != "" {
-		c.fail(&c.unstable, text)
+		c.fail(x.node, &c.unstable, text)
 		c.barrier = 0
 	}
 	if v == ran {

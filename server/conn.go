@@ -89,6 +89,7 @@ type revocable struct {
 	joined  bool
 	start   int                 // offset in Out.Buf
 	replies int                 // number of replies, each replaced by one error
+	counted int                 // replies that are already errors, and counted in INFO errorstats
 	notices command.MessageMark // position of the first notice published since start
 }
 
@@ -96,17 +97,22 @@ type revocable struct {
 func (c *conn) pending() int { return len(c.Out.Buf) - c.sent }
 
 // replied counts one reply.
-func (c *conn) replied() {
-	switch {
-	case c.group.joined:
-		c.group.replies++
-	case c.unstable.joined:
-		c.unstable.replies++
+func (c *conn) replied(isError bool) {
+	p := &c.group
+	if !p.joined {
+		if p = &c.unstable; !p.joined {
+			return
+		}
+	}
+	p.replies++
+	if isError {
+		p.counted++
 	}
 }
 
-// fail replaces each reply in p with an error.
-func (c *conn) fail(p *revocable, text string) {
+// fail replaces each reply in p with an error. A request counts once in INFO errorstats, under its
+// first error.
+func (c *conn) fail(n *node.Node, p *revocable, text string) {
 	if !p.joined {
 		return
 	}
@@ -116,6 +122,9 @@ func (c *conn) fail(p *revocable, text string) {
 	for range p.replies {
 		c.Out.Error(text)
 	}
+	for ; p.counted < p.replies; p.counted++ {
+		n.Stats.CountError([]byte(text))
+	}
 	c.RestoreReceived(foreign)
 }
 
@@ -123,6 +132,7 @@ func (c *conn) fail(p *revocable, text string) {
 func (c *conn) committed() {
 	if c.unstable.joined {
 		c.unstable.replies += c.group.replies
+		c.unstable.counted += c.group.counted
 	} else {
 		c.unstable = c.group
 	}
@@ -161,7 +171,7 @@ func (c *conn) endReply(start int, args [][]byte) {
 	c.Memory.Finish()
 	c.FinishReply(start)
 	if len(c.Out.Buf) > start {
-		c.replied()
+		c.replied(c.Out.Buf[start] == '-')
 	}
 	if c.Messages != nil {
 		c.finishMessages(start)
@@ -282,8 +292,10 @@ func (s *Server) protocolError(c *conn, err error) {
 		return
 	}
 	s.log.Debug("protocol error", "client", c.Addr, "err", err)
+	text := "ERR " + err.Error()
+	s.node.Stats.CountError([]byte(text))
 	if !c.ReplyOff && !c.ReplySkip {
-		c.Out.Error("ERR " + err.Error())
+		c.Out.Error(text)
 	}
 }
 

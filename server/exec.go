@@ -167,7 +167,7 @@ func (x *executor) bindStore(c *conn) {
 		return
 	}
 	if c.store != nil {
-		c.fail(&c.unstable, replacedText)
+		c.fail(x.node, &c.unstable, replacedText)
 		c.unstable, c.needsAcks = revocable{}, false
 	}
 	c.store, c.barrier = x.store, 0
@@ -393,6 +393,7 @@ func (x *executor) dispatchWithRecover(c *conn, args [][]byte) (v verdict) {
 			c.Memory.End()
 			x.abandon()
 			c.Out.Error(resp.ErrInternal)
+			x.node.Stats.CountError([]byte(resp.ErrInternal))
 			c.Takeover = nil
 			v = ended
 		}
@@ -500,7 +501,7 @@ func (x *executor) commitGroup() {
 	err := x.commit()
 	for _, c := range x.members {
 		if err != nil {
-			c.fail(&c.group, command.ErrorText(err))
+			c.fail(x.node, &c.group, command.ErrorText(err))
 		} else {
 			c.barrier = max(c.barrier, x.txn.Barrier())
 		}
@@ -528,7 +529,7 @@ func (x *executor) abandon() {
 		x.txn.Discard()
 	}()
 	for _, c := range x.members {
-		c.fail(&c.group, resp.ErrInternal)
+		c.fail(x.node, &c.group, resp.ErrInternal)
 		c.committed()
 	}
 	x.newTxn()

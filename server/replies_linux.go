@@ -24,7 +24,7 @@ func (l *loop) commitAndReply() {
 		case c.v == ended && c.killed.Load():
 			l.close(c)
 		case err != nil && c.barrier > l.x.stable:
-			c.fail(&c.unstable, uncertainWriteReply(err))
+			c.fail(l.x.node, &c.unstable, uncertainWriteReply(err))
 			c.barrier = 0
 			l.proceed(c)
 		case c.v == wouldBlock:
@@ -80,7 +80,7 @@ func (l *loop) unpark() {
 		case !l.x.awaits(c):
 			l.proceed(c)
 		case failed != nil:
-			c.fail(&c.unstable, uncertainWriteReply(*failed))
+			c.fail(l.x.node, &c.unstable, uncertainWriteReply(*failed))
 			c.barrier = 0
 			l.proceed(c)
 		default:

@@ -149,7 +149,7 @@ func (x *executor) runStable(ctx context.Context, c *conn) verdict {
 	store := x.store
 	x.unpinStore()
 	if text := x.waitSendable(ctx, store, c); text != "" {
-		c.fail(&c.unstable, text)
+		c.fail(x.node, &c.unstable, text)
 		c.barrier = 0
 	}
 	return v

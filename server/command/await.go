@@ -36,11 +36,15 @@ func (s *Session) AwaitsTimed() bool { return s.task != nil && s.task.Timed() }
 func (c *Ctx) Finish() {
 	task, answer := c.task, c.taskReply
 	c.task, c.taskReply, c.querying = nil, nil, false
+	reply := len(c.Out.Buf)
 	if text := task.End(&c.Client); text != "" {
 		c.Out.Error(text)
-		return
+	} else {
+		answer(c)
 	}
-	answer(c)
+	if reply < len(c.Out.Buf) && c.Out.Buf[reply] == '-' {
+		c.Node.Stats.CountError(c.Out.Buf[reply+1:])
+	}
 }
 
 // Takeover takes a connection over from the server, as CAIRN.SYNC does. It returns when the

@@ -87,9 +87,6 @@ func (c *Ctx) RunSearch(work SearchWork) {
 		reply := len(c.Out.Buf)
 		replySearch(c, out, err)
 		failed := reply < len(c.Out.Buf) && c.Out.Buf[reply] == '-'
-		if failed {
-			c.tally.error(n, c.Out.Buf[reply+1:])
-		}
 		c.tally.call(c, c.Cmd, took, failed)
 		observe(c, took, reply)
 	}
