@@ -5,16 +5,21 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
+	"net/http"
 	"os"
 	"slices"
 	"strconv"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
 	"golang.org/x/term"
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/admin"
 	"github.com/cairndb/cairn/cmd/cairn/internal/remote"
+	"github.com/cairndb/cairn/cmd/cairn/internal/statusmetrics"
 	"github.com/cairndb/cairn/engine/wake"
 )
 
@@ -25,7 +30,9 @@ type clusterStatusCmd struct {
 	adminFlags `embed:"" set:"timeout=2s"`
 	JSON       bool          `name:"json" help:"Print JSON."`
 	Watch      bool          `short:"w" help:"Refresh until Ctrl-C. With --json, print one line per refresh."`
-	Interval   time.Duration `default:"2s" help:"With --watch: the time between refreshes."`
+	Interval   time.Duration `default:"2s" help:"With --watch or --metrics-address: the time between refreshes."`
+
+	MetricsAddress string `placeholder:"HOST:PORT" help:"Serve the status as Prometheus metrics at /metrics on this address, until Ctrl-C."`
 }
 
 // Help is shown by "cairn cluster status --help".
@@ -38,6 +45,7 @@ Exit codes: 0 healthy, 1 degraded (see the warnings), 2 unusable or status unkno
 
   cairn cluster status
   cairn cluster status 7000 --watch
+  cairn cluster status 7000 --metrics-address 127.0.0.1:9122
   cairn cluster status 10.0.0.1:7000 10.0.0.2:7000 --json`
 }
 
@@ -56,6 +64,9 @@ func (c *clusterStatusCmd) Run(out *output, access *accessFlags) error {
 	ctx, stop := interruptible()
 	defer stop()
 	client.AllowStandalone = true
+	if c.MetricsAddress != "" {
+		return c.export(ctx, out, client, seeds)
+	}
 	if c.Watch {
 		return c.watch(ctx, out, client, seeds)
 	}
@@ -109,6 +120,31 @@ func (c *clusterStatusCmd) watch(ctx context.Context, out *output, client *admin
 		}
 		_ = wake.Sleep(ctx, c.Interval) // the next query notices the end of ctx
 	}
+}
+
+// export serves the status as metrics until ctx ends. Like watch, it outlasts any node.
+func (c *clusterStatusCmd) export(ctx context.Context, out *output, client *admin.Client, seeds []string) error {
+	if c.Watch || c.JSON {
+		return usageError("--metrics-address cannot be combined with --watch or --json")
+	}
+	if err := checkPort(c.MetricsAddress); err != nil {
+		return usageError("--metrics-address %w", err)
+	}
+	client.Pool = new(remote.Pool)
+	defer client.Pool.Close()
+	collector := statusmetrics.New(client, func() []string { return seeds })
+	collector.Interval, collector.Logger = c.Interval, slog.New(slog.NewTextHandler(out.stderr, nil))
+	registry, mux := prometheus.NewRegistry(), http.NewServeMux()
+	registry.MustRegister(collector)
+	mux.Handle("GET /metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{}))
+	stop, err := serveMetrics(c.MetricsAddress, mux)
+	if err != nil {
+		return exitError{exitUnusable, err}
+	}
+	defer stop()
+	collector.Logger.Info("serving metrics", "url", "http://"+c.MetricsAddress+"/metrics")
+	collector.Run(ctx)
+	return nil
 }
 
 // Exit codes of "cairn cluster status", in addition to exitOK.

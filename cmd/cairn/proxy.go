@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
-	"net/http"
 	"strings"
 	"time"
 
@@ -52,13 +51,11 @@ func (c *proxyCmd) Run(out *output, access *accessFlags) error {
 	}
 	defer p.Close()
 	if c.MetricsAddress != "" {
-		l, err := net.Listen("tcp", c.MetricsAddress)
+		stop, err := serveMetrics(c.MetricsAddress, p.Metrics())
 		if err != nil {
-			return fmt.Errorf("%w: choose another address with --metrics-address", err)
+			return err
 		}
-		server := &http.Server{Handler: p.Metrics(), ReadTimeout: 10 * time.Second, WriteTimeout: 10 * time.Second}
-		defer server.Close()
-		go func() { _ = server.Serve(l) }()
+		defer stop()
 	}
 	l, err := net.Listen("tcp", c.Listen)
 	if err != nil {

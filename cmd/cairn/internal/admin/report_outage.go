@@ -69,11 +69,11 @@ func (a *assessment) checkUnserved() {
 }
 
 // serves reports whether a primary accepts requests, as far as this client can determine.
-func (a *assessment) serves(primary nodeReport) bool {
+func (r *Report) serves(primary nodeReport) bool {
 	if primary.Error != "" {
 		return primary.Health == "unreachable" && isAuthError(primary.Error)
 	}
-	return a.Group == nil || primary.LeaseMS == nil || *primary.LeaseMS > 0
+	return r.Group == nil || primary.LeaseMS == nil || *primary.LeaseMS > 0
 }
 
 // keysOfShard returns the key count of the first member that reports one.
