@@ -18,15 +18,15 @@ export CGO_ENABLED ?= 0
 # Tests and checks share one set of flags, so that each package compiles once. -trimpath lets all
 # checkouts share the build cache. The PGO profile and debug information would only add build time,
 # as would optimizing the large client libraries that the tests use.
-check test test-binary test-packages chart lint lint-go lint-source race soak explore generate: export GOFLAGS := \
+check test test-binary test-packages test-deployment chart lint lint-go lint-source race soak explore generate: export GOFLAGS := \
 	$(GOFLAGS) -trimpath -pgo=off -buildvcs=false -gcflags=all=-dwarf=false -ldflags=-w \
 	'-gcflags=github.com/redis/...=-dwarf=false -N -l'
 
 .DEFAULT_GOAL := build
-.PHONY: help build run cluster check test test-binary test-packages soak lint lint-source lint-go lint-js generate notices packages chart race race-all bench bench-cold bench-scale bench-cache bench-cluster crash torture explore fuzz demo-data clean FORCE
+.PHONY: help build run cluster check test test-binary test-packages test-deployment soak lint lint-source lint-go lint-js generate notices packages chart race race-all bench bench-cold bench-scale bench-cache bench-cluster crash torture explore fuzz demo-data clean FORCE
 
 help: ## list the targets
-	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "%-15s%s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "%-17s%s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 build: bin/cairn ## build bin/cairn
 
@@ -65,7 +65,7 @@ FAST_PACKAGES = $(filter-out %/archtest,$(shell $(LIST) -f '{{if or .TestGoFiles
 TEST_JOBS = $(shell echo $$(($$(getconf _NPROCESSORS_ONLN) + 2)))
 
 check: lint-source ## check formatting, go vet, the architecture and generated files, and run the fast tests
-	$(GO) vet -tags soak ./...
+	$(GO) vet -tags soak,deployment ./...
 	@$(TESTRUN) -- -short -vet=off $(FAST_PACKAGES)
 
 # The torture test runs alone, because it checks how soon a cluster recovers.
@@ -86,6 +86,10 @@ test-packages: test-binary ## test the release artifacts and their installation 
 
 chart: ## test the Helm chart (needs helm)
 	@$(TESTRUN) -C tools/helm -- $(TEST_FLAGS) ./...
+
+# DEPLOYMENT passes flags to "go test", such as "-run=Scale -parallel=1".
+test-deployment: ## run the chart, image and Debian package with Kubernetes, systemd, MinIO and Prometheus (needs root)
+	$(GO) test $(TEST_FLAGS) -timeout=3h -tags=deployment -p=1 -v $(DEPLOYMENT) ./tools/deployment/...
 
 # Only two packages run at a time, because some of these tests have time bounds. The memory test of
 # ./tools/e2e takes about as long as all other packages.

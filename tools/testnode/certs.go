@@ -63,9 +63,10 @@ func (a *Authority) Issue(t testing.TB, name string) (certFile, keyFile string) 
 	return certFile, keyFile
 }
 
-// Certify is like Issue, for use outside tests.
-func (a *Authority) Certify(name string) (certFile, keyFile string, err error) {
+// Certify is like Issue, for use outside tests. The certificate also covers altNames.
+func (a *Authority) Certify(name string, altNames ...string) (certFile, keyFile string, err error) {
 	template := certificate(name)
+	template.DNSNames = append(template.DNSNames, altNames...)
 	template.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth}
 	der, key, err := sign(template, a.cert, a.key)
 	if err != nil {

@@ -121,9 +121,9 @@ func untar(r io.Reader, dir string) error {
 	}
 }
 
-// build keeps the binary in the user's cache directory, because a release never changes and all
-// checkouts can share it.
-func (r Release) build() (string, error) {
+// Build is like Binary, for use outside tests. It keeps the binary in the user's cache directory,
+// because a release never changes and all checkouts can share it.
+func (r Release) Build() (string, error) {
 	cache := userCache
 	if cache == "" || os.MkdirAll(filepath.Join(cache, "cairn-ci"), 0o755) != nil { // no usable HOME
 		cache = filepath.Join(os.TempDir(), fmt.Sprintf("cache-%d", os.Getuid()))
@@ -155,7 +155,7 @@ var releaseBuilds sync.Map
 // soak run, tests use only the oldest and the newest release.
 func (r Release) Binary(t testing.TB) string {
 	t.Helper()
-	build, _ := releaseBuilds.LoadOrStore(r, sync.OnceValues(r.build))
+	build, _ := releaseBuilds.LoadOrStore(r, sync.OnceValues(r.Build))
 	path, err := build.(func() (string, error))()
 	if err != nil {
 		Missing(t, "failed to get release %s: %v", r, err)

@@ -1,0 +1,88 @@
+//go:build deployment && linux
+
+package kubernetes
+
+import (
+	"net/netip"
+	"slices"
+	"testing"
+
+	"github.com/cairndb/cairn/tools/deployment/internal/kube"
+)
+
+// These tests use two replicas or none. With one, the chart replicates asynchronously, and a
+// failover may lose acknowledged writes.
+
+func TestLoseVolume(t *testing.T) {
+	s := shape{1, 2}
+	r, w := deploy(t, s)
+	lose := func(p *kube.Pod) {
+		p.PowerOff()
+		r.ns.Must("kubectl", "delete", "--wait=false", "persistentvolumeclaim", "data-"+p.Name)
+		r.ns.Must("kubectl", "delete", "--force", "pod", p.Name)
+		until(t, "the pod is gone", p.Gone)
+		r.awaitShape(s)
+	}
+	lose(r.nodeWithRole("slave"))
+	w.checkOnline("loss of a replica's volume")
+	lose(r.nodeWithRole("master"))
+	w.check("loss of the primary's volume")
+}
+
+func TestLoseEachHost(t *testing.T) {
+	s := shape{2, 2}
+	r, w := deploy(t, s)
+	for _, host := range kube.Hosts {
+		pods := slices.DeleteFunc(r.ns.Pods(), func(p *kube.Pod) bool { return p.Host != host })
+		if len(pods) == 0 {
+			t.Fatalf("no pod runs on %s", host)
+		}
+		for _, p := range pods {
+			p.PowerOff()
+		}
+		w.check("loss of " + host)
+		for _, p := range pods {
+			p.PowerOn(r.ns.NewIP())
+		}
+		r.awaitShape(s)
+		w.checkOnline("return of " + host)
+	}
+}
+
+// rotateAddresses restarts all pods at once, each at the address of the pod n positions further.
+func rotateAddresses(pods []*kube.Pod, n int) {
+	var ips []netip.Addr
+	for _, p := range pods {
+		ips = append(ips, p.IP())
+		p.PowerOff()
+	}
+	for i, p := range pods {
+		p.PowerOn(ips[(i+n)%len(ips)])
+	}
+}
+
+func TestSwapAddresses(t *testing.T) {
+	r, w := deploy(t, shape{1, 2})
+	rotateAddresses(r.nodes(), 1)
+	r.awaitShape(shape{1, 2})
+	w.check("address swap")
+}
+
+// The releases share their password and bus secret, so only the cluster ID distinguishes them.
+func TestSwapAddressesBetweenReleases(t *testing.T) {
+	ns, s := newNamespace(t), shape{2, 0}
+	var writers []*writer
+	var nodes []*kube.Pod
+	for _, name := range []string{"blue", "green"} {
+		r := newRelease(t, ns, name)
+		r.install(s, "proxy.enabled=true", "proxy.replicas=1")
+		r.useProxy()
+		writers, nodes = append(writers, r.startWriter()), append(nodes, r.nodes()...)
+	}
+	rotateAddresses(nodes, len(nodes)/2)
+	for _, w := range writers {
+		w.r.awaitShape(s)
+		w.check("address swap, through the proxy of " + w.r.name)
+		w.readBack(newRelease(t, ns, w.r.name)) // bypasses the proxy
+	}
+}
