@@ -22,6 +22,8 @@ var ErrClosed = errors.New("replication: closed")
 
 // Options holds the immutable configuration of a Manager.
 type Options struct {
+	// Login, if set, calls auth with the passwords to try at addr, in place of Settings.Password.
+	Login func(addr string, auth func(password string) error) error
 	// NodeID identifies the node to its primary.
 	NodeID string
 	// CurrentID, if set, overrides NodeID for each connection. CLUSTER RESET HARD changes the ID.

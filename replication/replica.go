@@ -39,17 +39,27 @@ type linkConn struct {
 
 // greet authenticates and sends h.
 func (c *linkConn) greet(h *hello) error {
-	set := c.l.m.settings.Load()
-	if set.Password != "" {
-		args := []string{"AUTH", set.Password}
-		if set.User != "" {
-			args = []string{"AUTH", set.User, set.Password}
-		}
-		if err := c.command(args, "+OK"); err != nil {
-			return err
-		}
+	if err := c.login(); err != nil {
+		return err
 	}
 	return c.command(h.args(), greeting)
+}
+
+func (c *linkConn) login() error {
+	set := c.l.m.settings.Load()
+	auth := func(password string) error {
+		switch {
+		case password == "":
+			return nil
+		case set.User == "":
+			return c.command([]string{"AUTH", password}, "+OK")
+		}
+		return c.command([]string{"AUTH", set.User, password}, "+OK")
+	}
+	if login := c.l.m.o.Login; login != nil {
+		return login(c.conn.RemoteAddr().String(), auth)
+	}
+	return auth(set.Password)
 }
 
 func (c *linkConn) newHello() hello {

@@ -10,8 +10,6 @@ package gossip
 import (
 	"cmp"
 	"context"
-	"crypto/hmac"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -74,7 +72,7 @@ type BusOptions struct {
 // Bus is a node's endpoint of the cluster bus.
 type Bus struct {
 	o         BusOptions
-	secret    []byte
+	keyring   atomic.Pointer[keyring]
 	sockets   *sockets
 	former    atomic.Pointer[sockets] // see ListenOnFormerPort
 	releasing sync.Mutex
@@ -119,7 +117,7 @@ func Listen(o BusOptions) (*Bus, error) {
 		return nil, err
 	}
 	b := &Bus{o: o, handshakes: make(chan struct{}, maxHandshakes), local: sourceAddr(o.Bind)}
-	b.secret = derive([]byte(o.Secret), "cairn bus 1")
+	b.SetSecrets([]string{o.Secret})
 	b.mu.conns = make(map[net.Conn]struct{})
 	b.ctx, b.cancel = context.WithCancel(context.Background())
 	socks, err := bind(o.Network, o.Bind, o.Port, o.TLS == nil)
@@ -218,13 +216,6 @@ func sourceAddr(addrs []string) string {
 	return ""
 }
 
-// derive derives a key for a specific purpose from the secret.
-func derive(secret []byte, use string) []byte {
-	h := hmac.New(sha256.New, secret)
-	h.Write([]byte(use))
-	return h.Sum(nil)
-}
-
 // Port returns the bus port.
 func (b *Bus) Port() int { return b.sockets.port }
 
@@ -308,21 +299,27 @@ func (b *Bus) handshakeAsServer(raw net.Conn) (net.Conn, Kind, error) {
 	if err != nil {
 		return nil, 0, err
 	}
-	kind, s, err := serverHandshake(conn, b.secret, bound, b.served)
+	kind, s, err := serverHandshake(conn, b.keyring.Load(), bound, b.served)
 	if err != nil {
 		return nil, 0, err
 	}
-	conn, err = b.protect(conn, s, false)
+	conn, err = b.protect(conn, kind, s, false)
 	_ = raw.SetDeadline(time.Time{})
 	return conn, kind, err
 }
 
-// protect encrypts the connection with the secret, if there is one and TLS is not in use.
-func (b *Bus) protect(conn net.Conn, s *session, client bool) (net.Conn, error) {
-	if b.o.Secret == "" || b.o.TLS != nil {
+// protect adds the encryption that a connection needs if TLS is not in use.
+func (b *Bus) protect(conn net.Conn, kind Kind, s *session, client bool) (_ net.Conn, err error) {
+	if b.o.TLS != nil {
 		return conn, nil
 	}
-	return seal(conn, s, client)
+	if b.o.Secret != "" {
+		conn, err = seal(conn, s, client)
+	}
+	if err == nil && kind == KindGossip {
+		conn = &envelopeConn{Conn: conn, key: s.key}
+	}
+	return conn, err
 }
 
 // Dial opens a connection of the given kind to the bus at addr.
@@ -337,7 +334,7 @@ func (b *Bus) Dial(ctx context.Context, addr string, kind Kind) (net.Conn, error
 		_ = raw.Close()
 		return nil, net.ErrClosed
 	}
-	conn, err := b.handshakeAsClient(ctx, raw, kind)
+	conn, err := b.handshakeAsClient(ctx, raw, addr, kind)
 	if err != nil {
 		_ = raw.Close()
 		b.untrack(raw)
@@ -348,7 +345,7 @@ func (b *Bus) Dial(ctx context.Context, addr string, kind Kind) (net.Conn, error
 }
 
 // handshakeAsClient performs the client side of the handshakes.
-func (b *Bus) handshakeAsClient(ctx context.Context, raw net.Conn, kind Kind) (net.Conn, error) {
+func (b *Bus) handshakeAsClient(ctx context.Context, raw net.Conn, addr string, kind Kind) (net.Conn, error) {
 	deadline, _ := ctx.Deadline()
 	_ = raw.SetDeadline(deadline)
 	conn, err := b.o.TLS.connect(ctx, raw)
@@ -359,11 +356,13 @@ func (b *Bus) handshakeAsClient(ctx context.Context, raw net.Conn, kind Kind) (n
 	if err != nil {
 		return nil, err
 	}
-	s, err := clientHandshake(conn, b.secret, bound, kind)
+	ring := b.keyring.Load()
+	s, err := clientHandshake(conn, ring, bound, kind)
 	if err != nil {
 		return nil, err
 	}
-	conn, err = b.protect(conn, s, true)
+	ring.noteHandshake(addr, s.key)
+	conn, err = b.protect(conn, kind, s, true)
 	_ = raw.SetDeadline(time.Time{})
 	return conn, err
 }

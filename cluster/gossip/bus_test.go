@@ -142,7 +142,7 @@ func TestBusAndGarbage(t *testing.T) {
 func TestSealedFrames(t *testing.T) {
 	t.Parallel()
 	record := func() ([]byte, *session) {
-		s := &session{[]byte("quarry"), []byte("transcript")}
+		s := &session{&key{handshake: []byte("quarry")}, []byte("transcript")}
 		wire := &pipe{}
 		conn, err := seal(wire, s, true)
 		if err != nil {
@@ -208,7 +208,7 @@ func FuzzServerHandshake(f *testing.F) {
 	hello := append([]byte(magic), busVersion, byte(KindState))
 	f.Add(append(hello, make([]byte, 100)...))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		if _, _, err := serverHandshake(&pipe{Buffer: *bytes.NewBuffer(b)}, []byte("quarry"), nil, func(Kind) bool { return true }); err == nil {
+		if _, _, err := serverHandshake(&pipe{Buffer: *bytes.NewBuffer(b)}, newKeyring([]string{"quarry"}, ""), nil, func(Kind) bool { return true }); err == nil {
 			t.Fatal("a peer without the secret was admitted")
 		}
 	})
@@ -217,7 +217,7 @@ func FuzzServerHandshake(f *testing.F) {
 func FuzzSealed(f *testing.F) {
 	f.Add([]byte{0, 20, 1, 2, 3})
 	f.Fuzz(func(t *testing.T, b []byte) {
-		conn, err := seal(&pipe{Buffer: *bytes.NewBuffer(b)}, &session{[]byte("quarry"), nil}, false)
+		conn, err := seal(&pipe{Buffer: *bytes.NewBuffer(b)}, &session{&key{handshake: []byte("quarry")}, nil}, false)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -168,7 +168,7 @@ func (g *Gossip) config() *memberlist.Config {
 	c.RequireNodeNames = true
 	c.EnableCompression = false // LZW is not worth its cost for such small messages
 	if g.o.Bus.o.TLS == nil {
-		c.SecretKey = derive([]byte(g.o.Bus.o.Secret), "cairn gossip 1")
+		c.UDPBufferSize -= envelopeOverhead // the transport encrypts
 	}
 	c.Logger = memberlistLogger(g.o.Logger)
 	c.DeadNodeReclaimTime = time.Second

@@ -22,6 +22,13 @@ import (
 // TLS, each direction is then encrypted with its own key (seal.go). The layout of the first ten
 // bytes must never change.
 //
+// The server chooses the secret. So that it can choose one that both sides have, the client's nonce
+// is an offer, with a hint for each of the client's secrets and random bytes in unused positions:
+//
+//	salt(16) 4 × HMAC-SHA256(secret, "offer" salt)[:4]
+//
+// Hints prove nothing. Earlier releases send a random nonce, and treat an offer as one.
+//
 // Nodes of adjacent releases share a bus, so the version stays the same as long as an older node
 // can respond: nodes reject connection kinds that they do not support, and messages only grow at
 // the end. A hello with a later version is handled as this version.
@@ -29,6 +36,8 @@ const (
 	magic         = "CAIRNBUS"
 	busVersion    = 1
 	nonceSize     = 32
+	saltSize      = 16
+	hintSize      = 4
 	helloSize     = len(magic) + 2 + nonceSize
 	kindAt        = len(magic) + 1
 	challengeSize = nonceSize + sha256.Size
@@ -40,27 +49,27 @@ var ErrHandshake = errors.New("cluster bus: handshake failed (check that both no
 
 // session is the state that both sides share after a handshake.
 type session struct {
-	secret     []byte
+	key        *key
 	transcript []byte
 }
 
-func newSession(secret, hello, nonce, binding []byte) *session {
-	return &session{secret, slices.Concat(hello, nonce, binding)}
+func newSession(k *key, hello, nonce, binding []byte) *session {
+	return &session{k, slices.Concat(hello, nonce, binding)}
 }
 
 func (s *session) mac(label string) []byte {
-	h := hmac.New(sha256.New, s.secret)
+	h := hmac.New(sha256.New, s.key.handshake)
 	h.Write([]byte(label))
 	h.Write(s.transcript)
 	return h.Sum(nil)
 }
 
 // clientHandshake performs the client side of the handshake.
-func clientHandshake(conn net.Conn, secret, binding []byte, kind Kind) (*session, error) {
+func clientHandshake(conn net.Conn, ring *keyring, binding []byte, kind Kind) (*session, error) {
 	hello := make([]byte, 0, helloSize)
 	hello = append(hello, magic...)
 	hello = append(hello, busVersion, byte(kind))
-	hello = append(hello, nonce()...)
+	hello = append(hello, ring.offer()...)
 	if _, err := conn.Write(hello); err != nil {
 		return nil, err
 	}
@@ -68,17 +77,18 @@ func clientHandshake(conn net.Conn, secret, binding []byte, kind Kind) (*session
 	if _, err := io.ReadFull(conn, challenge); err != nil {
 		return nil, errors.Join(ErrHandshake, err)
 	}
-	s := newSession(secret, hello, challenge[:nonceSize], binding)
-	if !hmac.Equal(challenge[nonceSize:], s.mac("server")) {
-		return nil, ErrHandshake
+	for _, k := range ring.keys {
+		if s := newSession(k, hello, challenge[:nonceSize], binding); hmac.Equal(challenge[nonceSize:], s.mac("server")) {
+			_, err := conn.Write(s.mac("client"))
+			return s, err
+		}
 	}
-	_, err := conn.Write(s.mac("client"))
-	return s, err
+	return nil, ErrHandshake
 }
 
 // serverHandshake performs the server side of the handshake. It responds only to kinds that have a
 // handler.
-func serverHandshake(conn net.Conn, secret, binding []byte, served func(Kind) bool) (Kind, *session, error) {
+func serverHandshake(conn net.Conn, ring *keyring, binding []byte, served func(Kind) bool) (Kind, *session, error) {
 	hello := make([]byte, helloSize)
 	if _, err := io.ReadFull(conn, hello); err != nil {
 		return 0, nil, err
@@ -88,7 +98,7 @@ func serverHandshake(conn net.Conn, secret, binding []byte, served func(Kind) bo
 		return 0, nil, ErrHandshake
 	}
 	n := nonce()
-	s := newSession(secret, hello, n, binding)
+	s := newSession(ring.choose(hello[kindAt+1:]), hello, n, binding)
 	if _, err := conn.Write(append(n, s.mac("server")...)); err != nil {
 		return 0, nil, err
 	}
@@ -100,6 +110,31 @@ func serverHandshake(conn net.Conn, secret, binding []byte, served func(Kind) bo
 		return 0, nil, ErrHandshake
 	}
 	return kind, s, nil
+}
+
+func (k *key) hint(offer []byte) []byte {
+	return derive(k.handshake, "offer"+string(offer[:saltSize]))[:hintSize]
+}
+
+func (r *keyring) offer() []byte {
+	offer := nonce()
+	for i, k := range r.keys {
+		copy(offer[saltSize+i*hintSize:], k.hint(offer))
+	}
+	return offer
+}
+
+// choose returns the newest key in a client's offer.
+func (r *keyring) choose(offer []byte) *key {
+	for _, k := range r.keys {
+		want := k.hint(offer)
+		for hint := range slices.Chunk(offer[saltSize:], hintSize) {
+			if hmac.Equal(hint, want) {
+				return k
+			}
+		}
+	}
+	return r.original
 }
 
 func nonce() []byte {

@@ -53,6 +53,9 @@ func (t *transport) acceptStream(conn net.Conn) {
 }
 
 func (t *transport) acceptPacket(b []byte, from net.Addr) {
+	if t.bus.o.TLS == nil {
+		b = unwrap(nil, b, t.bus.keyring.Load().keys...)
+	}
 	if len(b) == 0 {
 		return
 	}
@@ -88,7 +91,16 @@ func (t *transport) WriteToAddress(b []byte, a memberlist.Address) (time.Time, e
 	if !ok {
 		return time.Now(), nil // treated as packet loss
 	}
-	return time.Now(), t.bus.SendPacket(b, addr)
+	sent := time.Now()
+	if t.bus.o.TLS != nil {
+		return sent, t.bus.SendPacket(b, addr)
+	}
+	for _, k := range t.bus.keyring.Load().packetKeys(addr) {
+		if err := t.bus.SendPacket(k.wrap(nil, b), addr); err != nil {
+			return sent, err
+		}
+	}
+	return sent, nil
 }
 
 // DialAddressTimeout opens a stream to the named node.

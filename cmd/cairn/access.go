@@ -1,12 +1,17 @@
 package main
 
 import (
+	"fmt"
 	"net"
+	"slices"
 	"strconv"
 	"time"
 
+	"github.com/alecthomas/kong"
+
 	"github.com/cairndb/cairn/cluster/certs"
 	"github.com/cairndb/cairn/cmd/cairn/internal/admin"
+	"github.com/cairndb/cairn/internal/secret"
 	"github.com/cairndb/cairn/server/wire"
 )
 
@@ -23,7 +28,7 @@ type accessFlags struct {
 
 // AfterApply is a kong hook. It validates the flags and loads the TLS files.
 func (f *accessFlags) AfterApply() error {
-	a := wire.Access{User: f.User, CACert: f.CACert, Cert: f.Cert, Key: f.Key}
+	a := wire.Access{User: f.User, CACert: f.CACert, Cert: f.Cert, Key: f.Key, Source: f.settings.Source}
 	if f.TLS {
 		if f.CACert == "" {
 			return usageError("--tls needs --cacert")
@@ -45,10 +50,29 @@ func (f *accessFlags) with(password string) wire.Access {
 	return a
 }
 
-// passwordFlag is the --password flag of a command that logs in to nodes. The tag
-// set:"password_help=TEXT" on the embedding field replaces its help.
+// passwordFlag holds the password flags of a command that logs in to nodes. The tag
+// set:"password_help=TEXT" on the embedding field replaces the help of --password.
 type passwordFlag struct {
-	Password string `env:"CAIRN_PASSWORD,REDISCLI_AUTH" help:"${password_help=Authenticate with this password.}"`
+	Password     string `env:"CAIRN_PASSWORD,REDISCLI_AUTH" help:"${password_help=Authenticate with this password.}"`
+	PasswordFile string `env:"CAIRN_PASSWORD_FILE" allowempty:"" type:"path" placeholder:"FILE" help:"Read the password from this file, and follow its changes."`
+}
+
+// AfterApply is a kong hook. It opens --password-file, unless --password is on the command line. A
+// password from the environment counts as an earlier content of the file, because a container's
+// variables keep their values when its mounted files change.
+func (f *passwordFlag) AfterApply(ctx *kong.Context, access *accessFlags, out *output) error {
+	explicit := slices.ContainsFunc(ctx.Path, func(p *kong.Path) bool { return p.Flag != nil && p.Flag.Name == "password" })
+	if f.PasswordFile == "" || explicit || access.settings.Source != nil { // kong calls it for each embedding
+		return nil
+	}
+	source, err := secret.OpenPassword(f.PasswordFile, f.Password, func(err error) {
+		fmt.Fprintf(out.stderr, "cairn: failed to read --password-file; using the previous password: %v\n", err)
+	})
+	if err != nil {
+		return usageError("--password-file: %w", err)
+	}
+	f.Password, access.settings.Source = source.Initial(), source
+	return nil
 }
 
 // adminFlags are the flags of a command that connects to every node of a cluster. The embedding

@@ -20,6 +20,9 @@ type Permissions struct {
 	Sanitize, SkipSanitize bool
 
 	passwords []string // hex-encoded SHA-256 hashes
+	// earlier holds the hashes that RotatePassword has replaced. They are accepted, but never listed
+	// or saved, so the user looks the same as on a node that started with the new password.
+	earlier []string
 	// selectors are sets of permissions, one of which must allow the entire request. The first is
 	// the root selector; the others are written in parentheses.
 	selectors []*selector
@@ -68,7 +71,7 @@ func newSelector(table Table) *selector {
 
 func (r *Permissions) clone() *Permissions {
 	c := *r
-	c.passwords = slices.Clone(r.passwords)
+	c.passwords, c.earlier = slices.Clone(r.passwords), slices.Clone(r.earlier)
 	c.selectors = make([]*selector, len(r.selectors))
 	for i, s := range r.selectors {
 		c.selectors[i] = s.clone()
@@ -101,7 +104,7 @@ func (r *Permissions) accepts(password []byte) bool {
 		return false
 	}
 	given, ok := []byte(hash(password)), 0
-	for _, p := range r.passwords {
+	for _, p := range slices.Concat(r.passwords, r.earlier) {
 		ok |= subtle.ConstantTimeCompare(given, []byte(p))
 	}
 	return r.NoPass || ok == 1

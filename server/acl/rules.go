@@ -99,9 +99,9 @@ func (r *Permissions) rule(rule string, table Table, allChannels bool) error {
 	case "skip-sanitize-payload":
 		r.Sanitize, r.SkipSanitize = false, true
 	case "nopass":
-		r.NoPass, r.passwords = true, nil
+		r.NoPass, r.passwords, r.earlier = true, nil, nil
 	case "resetpass":
-		r.NoPass, r.passwords = false, nil
+		r.NoPass, r.passwords, r.earlier = false, nil, nil
 	case "clearselectors":
 		r.selectors = r.selectors[:1]
 	case "reset":
@@ -155,12 +155,16 @@ func (r *Permissions) addPassword(hash string) {
 	}
 }
 
+func (r *Permissions) hasPassword(hash string) bool {
+	return slices.Contains(r.passwords, hash) || slices.Contains(r.earlier, hash)
+}
+
 func (r *Permissions) removePassword(hash string) error {
-	i := slices.Index(r.passwords, hash)
-	if i < 0 {
+	if !r.hasPassword(hash) {
 		return errNoPassword
 	}
-	r.passwords = slices.Delete(r.passwords, i, i+1)
+	same := func(h string) bool { return h == hash }
+	r.passwords, r.earlier = slices.DeleteFunc(r.passwords, same), slices.DeleteFunc(r.earlier, same)
 	return nil
 }
 

@@ -48,7 +48,7 @@ func (u *Users) DraftSet(name string, rules []string) (*Shared, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Shared{Name: name, Rules: after.String(), perms: after, version: u.nextVersion()}, nil
+	return &Shared{Name: name, Rules: after.String(), perms: after.withoutEarlier(), version: u.nextVersion()}, nil
 }
 
 // DraftDelete returns cluster-wide deletions of the named users, including users that may exist
@@ -88,7 +88,7 @@ func (u *Users) DraftPresent(names []string) (as []*Shared, err error) {
 		if s := u.shared[name]; s != nil && s.perms == r {
 			rules = s.Rules // keep the rules that this release cannot apply
 		}
-		as = append(as, &Shared{Name: name, Rules: rules, perms: r, version: u.nextVersion()})
+		as = append(as, &Shared{Name: name, Rules: rules, perms: r.withoutEarlier(), version: u.nextVersion()})
 	}
 	return as, nil
 }

@@ -17,7 +17,7 @@ type Users struct {
 	Log Log
 
 	defaultUser *User
-	// password is the last value passed to SetPassword.
+	// password is the last value passed to SetPassword or RotatePassword.
 	password string
 
 	mu     sync.Mutex // guards the fields below and serializes permission changes

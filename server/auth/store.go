@@ -38,14 +38,16 @@ type Store struct {
 	o     Options
 	mu    sync.Mutex // serializes changes of cluster-wide users, including their disk writes
 	peers *syncer    // nil unless the node is in a cluster with a protected bus
+	// fromFile is set if the last value of requirepass came from its file. Config serializes access.
+	fromFile bool
 }
 
 // NewStore returns a Store that applies changes to requirepass and contributes the users to CONFIG
 // REWRITE. In a cluster, the caller must call Run.
 func NewStore(o Options) *Store {
-	s := &Store{o: o}
+	s := &Store{o: o, fromFile: o.Config.RequirePassFromFile()}
 	o.Config.OnChange([]string{"requirepass"}, func() error {
-		o.Users.SetPassword(o.Config.RequirePass())
+		s.applyPassword()
 		return nil
 	})
 	o.Config.OnRewrite(s.userLines)
@@ -60,6 +62,19 @@ func NewStore(o Options) *Store {
 		o.Cluster.HandleUsers(s.peers.serve)
 	}
 	return s
+}
+
+// applyPassword applies a change of requirepass. A change of its file has the effect that a restart
+// would have, except that earlier passwords stay valid.
+func (s *Store) applyPassword() {
+	history, wasFromFile := s.o.Config.SecretHistory("requirepass"), s.fromFile
+	if s.fromFile = s.o.Config.RequirePassFromFile(); !s.fromFile {
+		s.o.Users.SetPassword(history[0])
+	} else if where := s.PasswordOverride(history[0]); where != "" && wasFromFile {
+		s.o.Logger.Warn("requirepass-file has no effect, because the default user has its own definition; change the password there", "defined", where)
+	} else {
+		s.o.Users.RotatePassword(history)
+	}
 }
 
 // LoadUsers returns the users for a configuration: those defined in the configuration or its ACL

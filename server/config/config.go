@@ -33,6 +33,9 @@ type Config struct {
 	savedNames []string
 	// pendingNames is separate from pending so that INFO does not wait for a file to be synced.
 	pendingNames atomic.Pointer[[]string]
+	// secretFiles never changes after loading; see secretfiles.go.
+	secretFiles []*secretFile
+	secretErr   atomic.Pointer[error]
 	// mu serializes Set, Persist and Rewrite and guards the fields below.
 	mu       sync.Mutex
 	path     string // configuration file; "" if none
@@ -213,12 +216,13 @@ func (c *Config) swap(changes []change) {
 	slices.Reverse(changes)
 }
 
-// notify calls the watchers of the directives whose value changed, or that are Volatile or
-// Automatic.
+// notify calls the watchers of the directives whose value changed or is no longer automatic, or
+// that are Volatile or Automatic.
 func (c *Config) notify(changes []change) error {
 	changed := func(d *Directive) bool {
 		return slices.ContainsFunc(changes, func(ch change) bool {
-			return ch.d == d && (ch.v.text != c.value(d).text || d.Flags&(Volatile|Automatic) != 0)
+			v := c.value(d)
+			return ch.d == d && (ch.v.text != v.text || ch.v.automatic != v.automatic || d.Flags&(Volatile|Automatic) != 0)
 		})
 	}
 	for _, w := range c.watchers {

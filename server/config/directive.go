@@ -119,7 +119,7 @@ type value struct {
 	text string
 	num  int64
 	data any
-	// automatic marks the default of an Automatic directive.
+	// automatic marks the default of an Automatic directive, and a secret from a file.
 	automatic bool
 }
 

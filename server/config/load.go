@@ -73,6 +73,9 @@ func load(path string, stdin io.Reader, overrides []string, withSaved bool) (*Co
 	if err := l.err(); err != nil {
 		return nil, nil, err
 	}
+	if err := l.c.openSecrets(); err != nil {
+		return nil, nil, err
+	}
 	for _, w := range l.warnings {
 		l.c.warnings = append(l.c.warnings, w.err)
 	}
@@ -232,6 +235,7 @@ func (l *loader) set(at FileError, d *Directive, args []string) error {
 	}
 	l.c.values[index[d]].Store(&v)
 	l.seen[d.Name] = true
+	l.noteSecret(at, d)
 	if d.Flags&Ignored != 0 {
 		l.ignore(d.Name)
 	}

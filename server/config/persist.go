@@ -111,6 +111,9 @@ func (c *Config) effect(ch change) Persisted {
 // persistable is like settable, but for Persist. Startup directives that grant access or weaken
 // security count as protected here, because CONFIG SET cannot change them at all.
 func (c *Config) persistable(d *Directive, local bool) error {
+	if path := c.secretPath(d); path != "" {
+		return fmt.Errorf("the value comes from %s: change that file instead", path)
+	}
 	if d.Flags&Hot != 0 {
 		return c.settable(d, local)
 	}

@@ -24,6 +24,9 @@ func (c *Config) Rewrite() error {
 	if c.path == "" {
 		return ErrNoFile
 	}
+	if err := c.checkSecretsSaved(); err != nil {
+		return rewriteError(err)
+	}
 	old, err := ReadFile(c.path)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return rewriteError(err)
@@ -44,6 +47,9 @@ func rewriteError(err error) error { return message("Rewriting config file: " + 
 func (c *Config) rewritten(old string) string {
 	var out []string
 	done := map[*Directive]bool{}
+	for _, f := range c.secretFiles {
+		done[f.d] = true // the secret stays in its own file
+	}
 	signed := false
 	for line := range strings.SplitSeq(strings.TrimSuffix(old, "\n"), "\n") {
 		d := directiveOf(line)

@@ -11,6 +11,7 @@ var perNode = []string{
 	"port", "tls-port", "cluster-port", "bind", "bind-source-addr", "unixsocket", "metrics-address", "pprof-address",
 	"dir", "pidfile", "logfile", "audit-file", "aclfile", "cluster-config-file", "daemonize", "supervised",
 	"cluster-enabled", "replicaof", "replica-announce-ip", "replica-announce-port", "availability-zone", "cluster-host-label",
+	"requirepass-file", "masterauth-file", "cluster-bus-secret-file",
 }
 
 var secrets = []string{"requirepass", "masterauth", "tls-key-file-pass", "tls-client-key-file-pass", "cluster-bus-secret"}

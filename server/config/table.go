@@ -77,6 +77,8 @@ var general = []*Directive{
 		doc(topicNetwork, "The node's zone, so that clients can read from a nearby replica"),
 	text("requirepass", "", Hot).
 		doc(topicSecurity, "The password of the default user"),
+	text("requirepass-file", "", CairnOnly).
+		doc(topicSecurity, "A file that holds `requirepass`, and is reloaded when it changes"),
 	text("aclfile", "", 0).
 		doc(topicSecurity, "The file from which users are loaded, and to which `ACL SAVE` writes them"),
 	choice("acl-pubsub-default", "resetchannels", "allchannels resetchannels", Hot).
@@ -274,6 +276,8 @@ var clusterDirectives = []*Directive{
 		doc(topicCluster, "The name by which Sentinel clients look up a single-shard cluster's primary"),
 	text("cluster-bus-secret", "", CairnOnly).
 		doc(topicCluster, "The secret that encrypts and authenticates the cluster bus"),
+	text("cluster-bus-secret-file", "", CairnOnly).
+		doc(topicCluster, "A file that holds `cluster-bus-secret`, and is reloaded when it changes"),
 	boolean("cluster-bus-plaintext", "no", CairnOnly).
 		doc(topicCluster, "Allow an unencrypted bus on addresses other than loopback"),
 }
@@ -285,6 +289,8 @@ var replication = []*Directive{
 		doc(topicReplication, "The user as which this node authenticates to its primary"),
 	text("masterauth", "", Hot).
 		doc(topicReplication, "The password with which this node authenticates to its primary"),
+	text("masterauth-file", "", CairnOnly).
+		doc(topicReplication, "A file that holds `masterauth`, and is reloaded when it changes"),
 	boolean("replica-serve-stale-data", "yes", Hot).alias("slave-serve-stale-data").
 		doc(topicReplication, "Serve reads while disconnected from the primary"),
 	boolean("replica-read-only", "yes", Hot).alias("slave-read-only").checked(func(v value) error {

@@ -17,6 +17,7 @@ import (
 	"github.com/cairndb/cairn/cluster/migrate"
 	"github.com/cairndb/cairn/cluster/network"
 	"github.com/cairndb/cairn/engine"
+	"github.com/cairndb/cairn/internal/secret"
 	"github.com/cairndb/cairn/replication/backup"
 	"github.com/cairndb/cairn/server/acl"
 	"github.com/cairndb/cairn/server/auth"
@@ -128,6 +129,7 @@ type Node struct {
 	lastServing servingState
 	functions   Functions
 	logins      auth.Logins
+	peerLogins  secret.Fallback
 	sentinel    atomic.Pointer[shardState] // written only by watchPrimary
 
 	storeMu sync.RWMutex

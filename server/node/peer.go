@@ -27,18 +27,27 @@ func (n *Node) dialPeer(ctx context.Context, addr string) (*peer, error) {
 	}
 	p := &peer{Conn: wire.NewConn(plain), addr: addr}
 	p.stop = p.CloseOnDone(ctx)
-	login := []string{"AUTH", n.Config.MasterAuth()}
-	if user := n.Config.MasterUser(); user != "" {
-		login = []string{"AUTH", user, n.Config.MasterAuth()}
-	}
-	if n.Config.MasterAuth() == "" {
-		return p, nil
-	}
-	if _, err := p.call(login...); err != nil {
+	if err := n.loginToPeer(plain.RemoteAddr().String(), func(password string) error { return p.auth(n.Config.MasterUser(), password) }); err != nil {
 		p.Close()
 		return nil, err
 	}
 	return p, nil
+}
+
+// loginToPeer calls auth with masterauth, or with an earlier value if the node at addr needs that.
+func (n *Node) loginToPeer(addr string, auth func(password string) error) error {
+	return n.peerLogins.Login(addr, n.Config.SecretHistory("masterauth"), auth)
+}
+
+func (p *peer) auth(user, password string) (err error) {
+	switch {
+	case password == "":
+	case user == "":
+		_, err = p.call("AUTH", password)
+	default:
+		_, err = p.call("AUTH", user, password)
+	}
+	return err
 }
 
 // call sends a request and returns its reply. An error reply is returned as errPeerRejected.

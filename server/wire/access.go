@@ -37,12 +37,36 @@ func (d Dialer) dial(ctx context.Context, addr string) (net.Conn, error) {
 type Access struct {
 	TLS    *tls.Config // nil for plaintext
 	Dialer Dialer      // nil for the operating system's network
-	// User and Password are the credentials for Conn.Login.
+	// User and Password are the credentials for Login.
 	User, Password string
+	// Source, if set, supplies later values of Password. It is not used once Password has been
+	// replaced with another account's.
+	Source PasswordSource
 
 	// CACert, Cert and Key name PEM files for endpoints that are given as rediss:// URLs: a CA that
 	// is trusted in addition to the system's, and a client certificate with its key.
 	CACert, Cert, Key string
+}
+
+// PasswordSource is a password that can change while a program runs.
+type PasswordSource interface {
+	// Initial returns the value of Access.Password that stands for this source.
+	Initial() string
+	// History returns the current password, followed by earlier ones.
+	History() []string
+	// Login calls auth with these passwords until the node at addr accepts one.
+	Login(addr string, auth func(password string) error) error
+}
+
+// Rotates reports whether the password comes from Source.
+func (a Access) Rotates() bool { return a.Source != nil && a.Password == a.Source.Initial() }
+
+// Login authenticates a connection; see Conn.Login.
+func (a Access) Login(c *Conn) error {
+	if !a.Rotates() {
+		return c.Login(a.User, a.Password)
+	}
+	return a.Source.Login(c.RemoteAddr().String(), func(password string) error { return c.Login(a.User, password) })
 }
 
 // Dial connects to addr ("host:port", or the path of a Unix socket) without TLS.
@@ -88,7 +112,7 @@ func (a Access) dial(ctx context.Context, addr string) (*Conn, error) {
 		c.mayNeedTLS = true
 		return c, nil
 	}
-	conn := tls.Client(plain, a.TLS)
+	conn := tls.Client(plain, withCurrentCAs(a.TLS, a.CACert))
 	if err := conn.HandshakeContext(ctx); err != nil {
 		_ = plain.Close()
 		return nil, fmt.Errorf("TLS with %s: %w", plain.RemoteAddr(), err)

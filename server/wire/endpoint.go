@@ -19,13 +19,16 @@ import (
 type Endpoint struct {
 	Addr           string // the first node to contact
 	User, Password string
-	TLS            *tls.Config // nil for plaintext
-	Dialer         Dialer      // nil for the operating system's network
+	TLS            *tls.Config    // nil for plaintext
+	Dialer         Dialer         // nil for the operating system's network
+	Source         PasswordSource // see Access.Source
+
+	caCert string // see Access.CACert
 }
 
 // Endpoint returns the endpoint for the server or cluster at addr.
 func (a Access) Endpoint(addr string) Endpoint {
-	return Endpoint{Addr: addr, User: a.User, Password: a.Password, TLS: a.TLS, Dialer: a.Dialer}
+	return Endpoint{Addr: addr, User: a.User, Password: a.Password, TLS: a.TLS, Dialer: a.Dialer, Source: a.Source, caCert: a.CACert}
 }
 
 // ParseEndpoint parses a port, HOST:PORT, the path of a Unix socket or a URL. A URL has its own
@@ -50,7 +53,7 @@ func (a Access) ParseURL(raw string) (Endpoint, error) {
 	if err != nil || u.Hostname() == "" || strings.Contains(u.Path+u.RawQuery+u.Fragment, "@") {
 		return Endpoint{}, errors.New("invalid URL: use redis://user:password@host:port, or rediss:// for TLS, and percent-encode special characters")
 	}
-	e := Endpoint{Addr: net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), "6379")), User: u.User.Username(), Dialer: a.Dialer}
+	e := Endpoint{Addr: net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), "6379")), User: u.User.Username(), Dialer: a.Dialer, caCert: a.CACert}
 	e.Password, _ = u.User.Password()
 	if strings.Trim(u.Path, "/0") != "" {
 		return Endpoint{}, fmt.Errorf("all databases are included: remove %s from the URL", u.Path)
@@ -72,15 +75,9 @@ func (a Access) ParseURL(raw string) (Endpoint, error) {
 func (a Access) urlTLS(host string) (*tls.Config, error) {
 	conf := &tls.Config{ServerName: host, MinVersion: tls.VersionTLS12}
 	if a.CACert != "" {
-		pem, err := os.ReadFile(a.CACert)
-		if err != nil {
+		var err error
+		if conf.RootCAs, err = loadCAs(a.CACert); err != nil {
 			return nil, fmt.Errorf("--cacert: %w", err)
-		}
-		if conf.RootCAs, err = x509.SystemCertPool(); err != nil {
-			conf.RootCAs = x509.NewCertPool()
-		}
-		if !conf.RootCAs.AppendCertsFromPEM(pem) {
-			return nil, fmt.Errorf("--cacert: %s contains no PEM certificate", a.CACert)
 		}
 	}
 	if a.Cert == "" && a.Key == "" {
@@ -102,6 +99,35 @@ func (a Access) urlTLS(host string) (*tls.Config, error) {
 	return conf, err
 }
 
+// loadCAs returns the system's CAs and those in a PEM file.
+func loadCAs(file string) (*x509.CertPool, error) {
+	pem, err := os.ReadFile(file)
+	if err != nil {
+		return nil, err
+	}
+	pool, err := x509.SystemCertPool()
+	if err != nil {
+		pool = x509.NewCertPool()
+	}
+	if !pool.AppendCertsFromPEM(pem) {
+		return nil, fmt.Errorf("%s contains no PEM certificate", file)
+	}
+	return pool, nil
+}
+
+// withCurrentCAs updates a configuration from urlTLS, because a program can outlast a CA. While the
+// file is unusable, the CAs from the program's start apply.
+func withCurrentCAs(conf *tls.Config, file string) *tls.Config {
+	if conf.RootCAs == nil || file == "" {
+		return conf
+	}
+	if pool, err := loadCAs(file); err == nil {
+		conf = conf.Clone()
+		conf.RootCAs = pool
+	}
+	return conf
+}
+
 // String returns the address, without the credentials.
 func (e Endpoint) String() string { return e.Addr }
 
@@ -119,7 +145,7 @@ func (e Endpoint) Dial(ctx context.Context, addr string) (*Conn, error) {
 	c := NewConn(raw)
 	c.mayNeedTLS = e.TLS == nil
 	defer c.CloseOnDone(ctx)()
-	if err := c.Login(e.User, e.Password); err != nil {
+	if err := (Access{User: e.User, Password: e.Password, Source: e.Source}).Login(c); err != nil {
 		_ = c.Close()
 		return nil, err
 	}
@@ -131,7 +157,7 @@ func (e Endpoint) dialWith(ctx context.Context, addr string, conf *tls.Config) (
 	if err != nil || conf == nil {
 		return plain, err
 	}
-	conn := tls.Client(plain, conf)
+	conn := tls.Client(plain, withCurrentCAs(conf, e.caCert))
 	if err = conn.HandshakeContext(ctx); err == nil {
 		return conn, nil
 	}

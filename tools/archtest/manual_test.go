@@ -102,7 +102,7 @@ func TestManualLinks(t *testing.T) {
 func TestManualReferences(t *testing.T) {
 	t.Parallel()
 	files := readTree(t, `(\.(go|js|ya?ml|conf|md)|Makefile)$`,
-		"bench", "cluster", "cmd", "engine", "replication", "server", "tools", "cairn.conf", "Makefile", "CONTRIBUTING.md")
+		"bench", "cluster", "cmd", "engine", "internal", "replication", "server", "tools", "cairn.conf", "Makefile", "CONTRIBUTING.md")
 	for name, text := range files {
 		if !strings.Contains(text, "docs/") {
 			continue

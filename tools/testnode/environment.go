@@ -13,7 +13,8 @@ import (
 // clientVariables configure cairn's client commands and redis-cli. The user's values are meant for
 // other servers.
 const clientVariables = `REDISCLI_AUTH CAIRN_PASSWORD CAIRN_USER CAIRN_TLS CAIRN_CACERT CAIRN_CERT
-	CAIRN_CERT_KEY CAIRN_IDENTITY CAIRN_FOLLOW CAIRN_SOURCE_PASSWORD CAIRN_TARGET_PASSWORD`
+	CAIRN_CERT_KEY CAIRN_IDENTITY CAIRN_FOLLOW CAIRN_SOURCE_PASSWORD CAIRN_TARGET_PASSWORD
+	CAIRN_PASSWORD_FILE`
 
 func init() {
 	if testing.Testing() {

@@ -38,6 +38,10 @@ func (d *Daemon) openCluster() error {
 	if err != nil {
 		return listenError(fmt.Errorf("cluster: %w", err))
 	}
+	conf.OnChange([]string{"cluster-bus-secret"}, func() error {
+		c.SetSecrets(conf.SecretHistory("cluster-bus-secret"))
+		return nil
+	})
 	d.cluster = c
 	d.onClose(func() { d.recordCloseErr(c.Close()) })
 	conf.OnChange([]string{"cluster-node-timeout", "cluster-require-full-coverage", "cluster-allow-reads-when-down", "cluster-allow-cross-slot",

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"sync"
 	"syscall"
 	"time"
 
@@ -15,6 +16,7 @@ import (
 	"github.com/cairndb/cairn/cmd/cairn/internal/datadir"
 	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/engine/notice"
+	"github.com/cairndb/cairn/engine/wake"
 	"github.com/cairndb/cairn/server"
 	"github.com/cairndb/cairn/server/config"
 	"github.com/cairndb/cairn/server/metrics"
@@ -144,7 +146,8 @@ func (d *Daemon) openServer() (err error) {
 func (d *Daemon) startBackground() error {
 	n := d.srv.Node()
 	followSettings(d.conf, func() *engine.Store { return n.Store })
-	d.followUsage()
+	d.repeat(usageInterval, d.deriveDefaults)
+	d.followSecrets()
 	d.guardDir()
 	d.watchDisk()
 	if host, port, ok := d.conf.ReplicaOf(); ok {
@@ -154,6 +157,22 @@ func (d *Daemon) startBackground() error {
 	}
 	d.metrics.set(metrics.Handler(n, d.commands))
 	return nil
+}
+
+// repeat calls fn now, and then periodically until the node is closed.
+func (d *Daemon) repeat(interval time.Duration, fn func()) {
+	fn()
+	ctx, cancel := context.WithCancel(context.Background())
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		for wake.Sleep(ctx, interval) == nil {
+			fn()
+		}
+	})
+	d.onClose(func() {
+		cancel()
+		wg.Wait()
+	})
 }
 
 // guardDir watches the data directory until the node is closed, because closing also writes.

@@ -1,33 +1,15 @@
 package daemon
 
 import (
-	"context"
-	"sync"
 	"time"
 
-	"github.com/cairndb/cairn/engine/wake"
 	"github.com/cairndb/cairn/server/config"
 )
 
 // usageInterval is the time between two measurements of the disk and the data.
 const usageInterval = time.Minute
 
-// followUsage keeps the defaults that depend on the disk and the data up to date.
-func (d *Daemon) followUsage() {
-	d.deriveDefaults()
-	ctx, cancel := context.WithCancel(context.Background())
-	var wg sync.WaitGroup
-	wg.Go(func() {
-		for wake.Sleep(ctx, usageInterval) == nil {
-			d.deriveDefaults()
-		}
-	})
-	d.onClose(func() {
-		cancel()
-		wg.Wait()
-	})
-}
-
+// deriveDefaults updates the defaults that depend on the disk and the data.
 func (d *Daemon) deriveDefaults() {
 	n := d.srv.Node()
 	n.PinStore() // see followSettings

@@ -89,7 +89,7 @@ func (r Request) dial(ctx context.Context, addr string) (*wire.Conn, error) {
 		return nil, err
 	}
 	conn.CloseOnDone(ctx)
-	return conn, conn.Login(r.Access.User, r.Access.Password)
+	return conn, r.Access.Login(conn)
 }
 
 // stoppedWaiting returns the error for a backup that the user or the storage timeout interrupted.

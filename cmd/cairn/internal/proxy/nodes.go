@@ -142,7 +142,7 @@ func (n *node) call(ctx context.Context, access wire.Access, fn func(*wire.Conn)
 func (n *node) login(access wire.Access) error {
 	const retryInterval = 10 * time.Second
 	if !wire.IsReply(n.loginErr, "WRONGPASS") || clock()-n.lastLogin > retryInterval {
-		n.loginErr, n.lastLogin = n.control.Login(access.User, access.Password), clock()
+		n.loginErr, n.lastLogin = access.Login(n.control), clock()
 	}
 	return n.loginErr
 }

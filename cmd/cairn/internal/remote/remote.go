@@ -15,7 +15,7 @@ type Dialer func(ctx context.Context, addr string) (*wire.Conn, error)
 
 // Login returns a Dialer that authenticates as the user of a.
 func Login(a wire.Access) Dialer {
-	return Prepared(a.Dial, func(c *wire.Conn) error { return c.Login(a.User, a.Password) })
+	return Prepared(a.Dial, a.Login)
 }
 
 // Prepared returns a Dialer that calls prepare with each new connection.

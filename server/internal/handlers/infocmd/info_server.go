@@ -46,6 +46,13 @@ func infoServer(n *node.Node, w *infoWriter) {
 	w.field("lru_clock", now.Unix()&(1<<24-1))
 	w.field("executable", executable)
 	w.field("config_file", n.Config.File())
+	if n.Config.HasSecretFiles() {
+		w.field("earlier_passwords", n.Users.EarlierPasswords())
+		w.field("earlier_bus_secrets", len(n.Config.SecretHistory("cluster-bus-secret"))-1)
+	}
+	if err := n.Config.SecretFileError(); err != nil {
+		w.field("secret_reload_error", command.OneLine(err.Error()))
+	}
 	if names := n.Config.PendingRestart(); len(names) > 0 {
 		w.field("config_pending_restart", strings.Join(names, ","))
 	}
