@@ -108,6 +108,7 @@ func TestDebianPackage(t *testing.T) {
 	m.run("man -l /usr/share/man/man1/cairn.1.gz /usr/share/man/man5/cairn.conf.5.gz >/dev/null")
 	s.stop()
 
+	m.run("useradd --groups cairn log-reader") // the group then survives the purge
 	m.run("dpkg -r cairn && test -e /etc/cairn/cairn.conf && test -e /var/lib/cairn/CAIRN && ! test -e /usr/bin/cairn")
 	if out := m.run("dpkg -P cairn"); !strings.Contains(out, "the data in /var/lib/cairn was kept") {
 		t.Errorf("the purge does not mention the remaining data:\n%s", out)

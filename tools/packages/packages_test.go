@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -68,8 +69,12 @@ func checkChartAndImage(t *testing.T, chart, archive []byte) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if text, err := io.ReadAll(z); err != nil || !bytes.Contains(text, []byte(`tag: "1.2.3"`)) {
+	files, err := io.ReadAll(z)
+	if err != nil || !bytes.Contains(files, []byte(`tag: "1.2.3"`)) {
 		t.Errorf("the chart does not default to the release's image: %v", err)
+	}
+	if got := regexp.MustCompile(`(?m)^appVersion:.*`).FindAllString(string(files), -1); !slices.Equal(got, []string{`appVersion: "1.2.3"`}) {
+		t.Errorf("the chart has %q, want only the image's tag", got)
 	}
 	open := func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(archive)), nil }
 	for _, text := range []string{"cairn:1.2.3", "cairn:1.2.3-arm64", "cairn:latest"} {
