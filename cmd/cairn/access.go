@@ -43,9 +43,11 @@ func (f *accessFlags) AfterApply() error {
 	return nil
 }
 
-// with returns the connection settings for a command with the given --password.
+// with returns the connection settings for a command with the given --password. They stay with
+// the first cluster that they reach.
 func (f *accessFlags) with(password string) wire.Access {
 	a := f.settings
+	a.Pin = new(wire.Pin)
 	a.Password = password
 	return a
 }

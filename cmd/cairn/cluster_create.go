@@ -45,6 +45,7 @@ func (c *clusterCreateCmd) Run(out *output, access *accessFlags) error {
 	if err != nil {
 		return err
 	}
+	client.Access.Pin = nil // the plan explains which nodes are already in a cluster
 	ctx, stop := interruptible()
 	defer stop()
 	plan, err := client.PlanCreation(ctx, addrs, c.Replicas)

@@ -163,5 +163,6 @@ func (f *sideFlags) server(address, password string, global *accessFlags) (compa
 	if f.User != "" && e.Password == "" {
 		return compare.Server{}, errors.New("a user needs a password")
 	}
+	e.Pin = new(wire.Pin)
 	return compare.Server{Addr: e.Addr, Dial: e.Dial}, nil
 }

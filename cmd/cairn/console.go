@@ -47,7 +47,7 @@ func (c *consoleCmd) Run(out *output, access *accessFlags) error {
 	if settings.Password != "" {
 		fmt.Fprintln(out.stderr, "The credentials in the URL are not used: each user logs in to the console.")
 	}
-	access.settings.TLS = settings.TLS
+	access.settings.TLS, access.settings.Pin = settings.TLS, settings.Pin
 	local, err := c.localOnly()
 	if err != nil {
 		return err

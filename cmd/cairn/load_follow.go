@@ -21,6 +21,7 @@ func (c *loadCmd) migrate(out *output, access wire.Access) error {
 	if err != nil {
 		return usageError("--follow: %w", err)
 	}
+	source.Pin = new(wire.Pin)
 	addr, err := c.target(access)
 	if err != nil {
 		return err

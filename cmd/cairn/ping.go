@@ -42,7 +42,7 @@ func (c *pingCmd) Run(out *output, access *accessFlags) error {
 	if err != nil {
 		return exitError{exitFailure, err} // a probe fails with 1, whatever the cause
 	}
-	c.Addr = addr
+	c.Addr, settings.Pin = addr, nil // a probe reports on whichever node has the address
 	deadline := time.Now().Add(c.Wait)
 	for {
 		answer, err := c.check(settings)

@@ -60,7 +60,15 @@ func (n *Node) ImportSlots(ctx context.Context, slots *slotmap.Set, source *clus
 }
 
 func (n *Node) dialOwner(ctx context.Context, owner *cluster.Node) (*peer, error) {
-	return n.dialPeer(ctx, net.JoinHostPort(owner.IP, strconv.Itoa(owner.ClientPort(n.Config.TLSReplication()))))
+	p, err := n.dialPeer(ctx, net.JoinHostPort(owner.IP, strconv.Itoa(owner.ClientPort(n.Config.TLSReplication()))))
+	if err != nil {
+		return nil, err
+	}
+	if err := p.ExpectNode(string(owner.ID)); err != nil {
+		p.Close()
+		return nil, err
+	}
+	return p, nil
 }
 
 // migrations returns the source's jobs, each as a map from field name to value.

@@ -46,6 +46,10 @@ type Access struct {
 	// CACert, Cert and Key name PEM files for endpoints that are given as rediss:// URLs: a CA that
 	// is trusted in addition to the system's, and a client certificate with its key.
 	CACert, Cert, Key string
+
+	// Pin, if set, restricts the program to one cluster. Endpoint.Dial applies it. A caller of
+	// Access.Dial must call Pin.Check after it has logged in.
+	Pin *Pin
 }
 
 // PasswordSource is a password that can change while a program runs.

@@ -24,6 +24,8 @@ type Conn struct {
 	Timeout time.Duration
 	// mayNeedTLS is set on a dialed plaintext connection until its first reply.
 	mayNeedTLS bool
+	// infoDenied is the NOPERM reply to CLUSTER INFO. Asking again would flood the node's ACL log.
+	infoDenied error
 }
 
 const (

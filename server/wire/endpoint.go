@@ -22,13 +22,14 @@ type Endpoint struct {
 	TLS            *tls.Config    // nil for plaintext
 	Dialer         Dialer         // nil for the operating system's network
 	Source         PasswordSource // see Access.Source
+	Pin            *Pin           // see Access.Pin
 
 	caCert string // see Access.CACert
 }
 
 // Endpoint returns the endpoint for the server or cluster at addr.
 func (a Access) Endpoint(addr string) Endpoint {
-	return Endpoint{Addr: addr, User: a.User, Password: a.Password, TLS: a.TLS, Dialer: a.Dialer, Source: a.Source, caCert: a.CACert}
+	return Endpoint{Addr: addr, User: a.User, Password: a.Password, TLS: a.TLS, Dialer: a.Dialer, Source: a.Source, Pin: a.Pin, caCert: a.CACert}
 }
 
 // ParseEndpoint parses a port, HOST:PORT, the path of a Unix socket or a URL. A URL has its own
@@ -131,7 +132,8 @@ func withCurrentCAs(conf *tls.Config, file string) *tls.Config {
 // String returns the address, without the credentials.
 func (e Endpoint) String() string { return e.Addr }
 
-// Dial connects to a node of the endpoint and authenticates. The connection outlives ctx.
+// Dial connects to a node of the endpoint, authenticates, and applies e.Pin. The connection
+// outlives ctx.
 func (e Endpoint) Dial(ctx context.Context, addr string) (*Conn, error) {
 	dialCtx, cancel := context.WithTimeout(ctx, DialTimeout)
 	defer cancel()
@@ -146,6 +148,10 @@ func (e Endpoint) Dial(ctx context.Context, addr string) (*Conn, error) {
 	c.mayNeedTLS = e.TLS == nil
 	defer c.CloseOnDone(ctx)()
 	if err := (Access{User: e.User, Password: e.Password, Source: e.Source}).Login(c); err != nil {
+		_ = c.Close()
+		return nil, err
+	}
+	if err := e.Pin.Check(c); err != nil {
 		_ = c.Close()
 		return nil, err
 	}

@@ -102,6 +102,10 @@ func (m *Manager) tryErase(ctx context.Context, d *staleBatch, names []string) e
 			return err
 		}
 	}
+	// Another cluster may have taken over the address, and have keys of the same names.
+	if err := conn.ExpectNode(string(d.to)); err != nil {
+		return err
+	}
 	for _, name := range names {
 		if err := m.eraseCopy(conn, d, name); err != nil {
 			return err

@@ -38,6 +38,7 @@ type NodeState struct {
 	// moves are the node's running slot exports.
 	moves      []map[string]string
 	standalone bool // the node is not in cluster mode
+	nonMember  bool // the node is empty, and not in the pinned cluster
 	// Client.queryStorage sets the replies to CAIRN.SCRUB STATUS and CONFIG GET, and the settings
 	// that it connected with.
 	scrub, backupConfig wire.Value
@@ -72,7 +73,7 @@ type NodeEntry struct {
 type Client struct {
 	Access  wire.Access
 	Timeout time.Duration // per node, from connecting to the last reply
-	// Extra lists additional commands to send to every node. Their replies may be errors.
+	// Extra lists additional read-only commands for every node. Their replies may be errors.
 	Extra [][]string
 	// AllowStandalone enables support for standalone nodes; see standalone.go.
 	AllowStandalone bool
@@ -85,12 +86,16 @@ type Client struct {
 const maxNodes = 1000
 
 // Cluster queries the first seed that responds, then all nodes that it knows concurrently, and
-// repeats until no new node is discovered. It returns an error only if no seed responds.
+// repeats until no new node is discovered. It returns an error only if no seed responds. Seeds
+// that are not in the cluster of a.Access.Pin are skipped.
 func (a *Client) Cluster(ctx context.Context, seeds []string) ([]NodeState, error) {
 	var answers []NodeState
 	var failures []error
-	for _, seed := range seeds {
+	for seed := range remote.Expand(ctx, seeds) {
 		answer := a.Node(ctx, seed)
+		if answer.nonMember {
+			answer.Err = wire.ErrNoCluster
+		}
 		if answer.Err == nil {
 			answers = append(answers, a.fromPrimary(ctx, answer))
 			break
@@ -161,10 +166,29 @@ func (a *Client) query(ctx context.Context, answer *NodeState) error {
 		}
 		err = a.queryConn(conn.Conn, answer)
 		stale := err != nil && conn.Reused // the node may have restarted
-		if a.Pool.Put(conn, err == nil); !stale {
+		if err == nil {
+			err = answer.admit(a.Access.Pin)
+		}
+		if a.Pool.Put(conn, err == nil && !answer.nonMember); !stale {
 			return err
 		}
 	}
+}
+
+// admit discards the state of a node of another cluster. A query changes nothing, so its own replies
+// can serve as the check. That also detects a node that changes clusters under a pooled connection.
+func (answer *NodeState) admit(pin *wire.Pin) error {
+	id := wire.IdentityOf(answer.fields)
+	id.Standalone = answer.standalone
+	for _, n := range answer.nodes {
+		id.Nodes = append(id.Nodes, n.ID)
+	}
+	err := pin.Admit(id)
+	if answer.nonMember = errors.Is(err, wire.ErrNoCluster); err == nil || answer.nonMember {
+		return nil
+	}
+	*answer = NodeState{Addr: answer.Addr, fields: map[string]string{}, keys: -1}
+	return err
 }
 
 func (a *Client) queryConn(conn *wire.Conn, answer *NodeState) error {
@@ -192,7 +216,7 @@ const writeRejectionField = "engine_writes_refused"
 func (a *Client) Session(ctx context.Context, addr string, fn func(*wire.Conn) error) error {
 	ctx, cancel := context.WithTimeout(ctx, a.Timeout)
 	defer cancel()
-	return remote.With(ctx, remote.Login(a.Access), addr, fn)
+	return remote.With(ctx, remote.Administer(a.Access), addr, fn)
 }
 
 // read reads and parses the replies. Only CLUSTER NODES and CLUSTER INFO must succeed; a node in a

@@ -7,8 +7,8 @@ import (
 	"slices"
 )
 
-// A node that was removed or reset keeps responding, alone or as a member of another cluster. A
-// caller that watches a cluster therefore cannot rely on the first seed that responds.
+// A caller that watches a cluster cannot rely on the first seed that responds. wire.Pin excludes
+// other clusters, but admits empty nodes until it is bound, and a removed node until it is reset.
 
 // follow is like Cluster, but skips the seeds that have left the cluster of the report before,
 // which may be nil.

@@ -140,7 +140,7 @@ func (p *Recovery) Recover(ctx context.Context, client *Client) error {
 func (p *Recovery) begin(ctx context.Context, access wire.Access) error {
 	ctx, cancel := context.WithTimeout(ctx, recoverTimeout)
 	defer cancel()
-	return remote.With(ctx, remote.Login(access), p.chosen.Addr, func(conn *wire.Conn) error {
+	return remote.With(ctx, remote.Administer(access), p.chosen.Addr, func(conn *wire.Conn) error {
 		conn.Timeout = recoverTimeout
 		_, err := conn.Must("CLUSTER", "RECOVER")
 		return err

@@ -179,7 +179,7 @@ func (a *Client) queryStorage(ctx context.Context, answers []NodeState) {
 		}
 		n.access = a.Access
 		wg.Go(func() {
-			conn, err := a.Pool.Get(ctx, remote.Login(a.Access), n.Addr)
+			conn, err := a.Pool.Get(ctx, remote.Administer(a.Access), n.Addr)
 			if err != nil {
 				return
 			}

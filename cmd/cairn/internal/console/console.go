@@ -10,6 +10,7 @@
 package console
 
 import (
+	"cmp"
 	"context"
 	"embed"
 	"encoding/json"
@@ -73,7 +74,8 @@ type Console struct {
 	background sync.WaitGroup
 
 	knownMu sync.Mutex
-	known   []string // addresses of nodes that have responded
+	known   []string  // addresses of nodes that have responded
+	knownAt time.Time // when they last did
 }
 
 //go:embed page
@@ -82,6 +84,7 @@ var files embed.FS
 // New creates a console. Call Close to stop its background work.
 func New(o Options) *Console {
 	c := &Console{Options: o, backupSem: make(chan struct{}, 1), previewSem: make(chan struct{}, 2)}
+	c.Access.Pin = cmp.Or(o.Access.Pin, new(wire.Pin))
 	c.uploads.bySession = map[*session]*upload{}
 	c.sessions.start, c.sessions.busy = c.watch, c.jobs.busy
 	c.sessions.onEnd = func(s *session) {
@@ -240,12 +243,24 @@ func (c *Console) dial(ctx context.Context, account Account, addr string) (*wire
 		return nil, err
 	}
 	conn := wire.NewConn(&limitedConn{plain.Conn, maxReply})
-	conn.Timeout = c.Timeout
-	if err := conn.Login(account.User, account.Password); err != nil {
+	if err := c.prepare(conn, account); err != nil {
 		_ = conn.Close()
 		return nil, err
 	}
 	return conn, nil
+}
+
+// prepare logs in on a new connection, and verifies that it leads to the console's cluster.
+func (c *Console) prepare(conn *wire.Conn, account Account) error {
+	conn.Timeout = c.Timeout
+	if err := conn.Login(account.User, account.Password); err != nil {
+		return err
+	}
+	// A user without any permission for CLUSTER can still use the command line.
+	if err := c.Access.Pin.Check(conn); !wire.IsReply(err, "NOPERM") {
+		return err
+	}
+	return nil
 }
 
 // withConn calls fn with a connection that is closed when ctx is done.

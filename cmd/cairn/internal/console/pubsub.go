@@ -135,10 +135,7 @@ func (c *Console) openSubscriber(ctx context.Context, s *session, request []stri
 	if request[0] == "SSUBSCRIBE" {
 		addr = c.nodeOf(s, request[1])
 	}
-	dial := remote.Prepared(c.Access.Dial, func(conn *wire.Conn) error {
-		conn.Timeout = c.Timeout
-		return conn.Login(s.account.User, s.account.Password)
-	})
+	dial := remote.Prepared(c.Access.Dial, func(conn *wire.Conn) error { return c.prepare(conn, s.account) })
 	v, err := movedRouter.Do(ctx, addr, func(to wire.Hop) (v wire.Value, err error) {
 		if conn, err = remote.Open(ctx, dial, to.Addr); err != nil {
 			return v, err

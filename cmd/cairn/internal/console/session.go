@@ -13,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/cairndb/cairn/cmd/cairn/internal/remote"
 	"github.com/cairndb/cairn/engine/wake"
 )
 
@@ -304,10 +305,16 @@ func (c *Console) logout(s *session, _ *http.Request) (any, error) {
 	return struct{}{}, nil
 }
 
-// authenticate checks an account's credentials on the first node that responds.
+// authenticate checks an account's credentials on the first node that responds. A rejection at a
+// stale address is not final, because it may come from another cluster.
 func (c *Console) authenticate(ctx context.Context, account Account) error {
 	var errs []error
-	for _, addr := range c.addresses() {
+	tried := map[string]bool{}
+	for addr := range remote.Expand(ctx, c.addresses()) {
+		if tried[addr] {
+			continue
+		}
+		tried[addr] = true
 		conn, err := c.dial(ctx, account, addr)
 		if err == nil {
 			v, pingErr := conn.Do("PING")
@@ -316,7 +323,7 @@ func (c *Console) authenticate(ctx context.Context, account Account) error {
 				return v.Err()
 			}
 		}
-		if err == nil || isAuthError(err) {
+		if err == nil || isAuthError(err) && !c.addressesAreStale() {
 			return err
 		}
 		errs = append(errs, err)

@@ -210,7 +210,14 @@ func (c *Console) rememberAddresses(report *admin.Report, answers []admin.NodeSt
 	known = append(known, others...)
 	c.knownMu.Lock()
 	defer c.knownMu.Unlock()
-	c.known = known[:min(len(known), maxKnown)]
+	c.known, c.knownAt = known[:min(len(known), maxKnown)], time.Now()
+}
+
+// addressesAreStale reports whether the nodes may have moved since the last successful poll.
+func (c *Console) addressesAreStale() bool {
+	c.knownMu.Lock()
+	defer c.knownMu.Unlock()
+	return c.Access.Pin.Bound() && time.Since(c.knownAt) > 2*idlePollInterval
 }
 
 // checkAddress rejects an address that is not a node's, because the account's password would be

@@ -35,6 +35,7 @@ type Client struct {
 	// Logf, if set, reports that the client is waiting for a node.
 	Logf func(format string, args ...any)
 
+	seed string
 	dial remote.Dialer
 	pool remote.Pool
 	// exactKeys is the maximum number of keys that Usage scans instead of sampling them.
@@ -46,7 +47,7 @@ type Client struct {
 
 // Open connects to the node or cluster at an endpoint.
 func Open(ctx context.Context, e wire.Endpoint) (*Client, error) {
-	c := &Client{Wait: time.Minute, dial: remote.Prepared(e.Dial, prepare), exactKeys: defaultExactKeys, known: []string{e.Addr}}
+	c := &Client{Wait: time.Minute, seed: e.Addr, dial: remote.Prepared(e.Dial, prepare), exactKeys: defaultExactKeys, known: []string{e.Addr}}
 	if err := c.refresh(ctx); err != nil {
 		c.Close()
 		return nil, err
@@ -108,7 +109,7 @@ func (c *Client) refresh(ctx context.Context) error {
 	addr := c.known[0]
 	c.known = append(c.known[1:], addr)
 	c.mu.Unlock()
-	return c.use(ctx, addr, -1, func(cn *remote.Conn) error {
+	err := c.use(ctx, addr, -1, func(cn *remote.Conn) error {
 		t, err := cn.Topology(addr)
 		if err != nil {
 			return err
@@ -117,14 +118,28 @@ func (c *Client) refresh(ctx context.Context) error {
 		defer c.mu.Unlock()
 		c.topology = t
 		for _, s := range t.Shards {
-			for _, addr := range append([]string{s.Primary}, s.Replicas...) {
-				if !slices.Contains(c.known, addr) {
-					c.known = append(c.known, addr)
-				}
-			}
+			c.rememberLocked(append([]string{s.Primary}, s.Replicas...))
 		}
 		return t.Covered()
 	})
+	if err != nil && addr == c.seed {
+		addrs := slices.Collect(remote.Expand(ctx, []string{addr}))
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		if c.topology.Cluster { // the pin cannot distinguish standalone servers
+			c.rememberLocked(addrs)
+		}
+	}
+	return err
+}
+
+// rememberLocked adds addresses to c.known. The caller must hold c.mu.
+func (c *Client) rememberLocked(addrs []string) {
+	for _, addr := range addrs {
+		if !slices.Contains(c.known, addr) {
+			c.known = append(c.known, addr)
+		}
+	}
 }
 
 func (c *Client) shards() []wire.Shard {

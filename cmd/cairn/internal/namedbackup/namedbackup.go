@@ -89,7 +89,10 @@ func (r Request) dial(ctx context.Context, addr string) (*wire.Conn, error) {
 		return nil, err
 	}
 	conn.CloseOnDone(ctx)
-	return conn, r.Access.Login(conn)
+	if err := r.Access.Login(conn); err != nil {
+		return conn, err
+	}
+	return conn, r.Access.Pin.Check(conn)
 }
 
 // stoppedWaiting returns the error for a backup that the user or the storage timeout interrupted.

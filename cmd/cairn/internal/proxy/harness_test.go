@@ -229,7 +229,7 @@ func (n *fakeNode) answer(request string) string {
 	reply := n.replies[min(len(n.requests), len(n.replies)-1)]
 	switch _, port, _ := net.SplitHostPort(n.addr); {
 	case reply == hang && len(n.requests) >= len(n.replies):
-	case request == "HELLO" || request == "READWRITE" || request == "UNWATCH":
+	case request == "HELLO" || request == "READWRITE" || request == "UNWATCH" || request == "CLUSTER INFO":
 		return "+OK"
 	case request == "CLUSTER SLOTS":
 		return fmt.Sprintf("*1\r\n*3\r\n:0\r\n:16383\r\n*3\r\n+127.0.0.1\r\n:%s\r\n+id", port)

@@ -28,11 +28,13 @@ type node struct {
 	// These are guarded by cluster.mu.
 	links   map[*link]struct{}
 	callers int
+	watched bool // watchNodes has contacted it
 
 	turn      chan struct{} // guards the following fields
 	control   *wire.Conn
 	loginErr  error
 	lastLogin time.Duration
+	confirmed time.Duration // when verifyLink last used control
 }
 
 // nodeLocked returns the node at addr. The caller must hold c.mu.
@@ -104,10 +106,13 @@ func (c *cluster) control(ctx context.Context, addr string, fn func(*wire.Conn) 
 	if errors.Is(ctx.Err(), context.Canceled) {
 		return ctx.Err()
 	}
-	if responded {
+	if responded && !isOutsider(err) {
 		n.silentSince.Store(0)
 	} else if n.silentSince.CompareAndSwap(0, int64(began)); ctx.Err() != nil {
 		err = fmt.Errorf("%s does not respond", addr)
+	}
+	if isOutsider(err) {
+		c.exclude(n, err)
 	}
 	return err
 }
@@ -124,6 +129,9 @@ func (n *node) call(ctx context.Context, access wire.Access, fn func(*wire.Conn)
 		// A node delays logins after failures, which must not look like a hang.
 		if _, err = n.control.Do("HELLO"); err == nil {
 			responded, err = true, n.login(access)
+		}
+		if err == nil {
+			err = access.Pin.Check(n.control)
 		}
 	}
 	if err == nil {
@@ -150,19 +158,23 @@ func (n *node) login(access wire.Access) error {
 func (n *node) closeControl() {
 	if n.control != nil {
 		_ = socketOf(n.control.Conn).Close()
-		n.control = nil
+		n.control, n.confirmed = nil, 0
 	}
 }
 
 func (c *cluster) readTopology(ctx context.Context, addr string) (t wire.Topology, err error) {
 	err = c.control(ctx, addr, func(conn *wire.Conn) (err error) {
-		t, err = conn.Topology(addr)
+		// The cluster may have formed, or the node been reset, since the connection was opened.
+		if t, err = conn.Topology(addr); err == nil {
+			err = c.o.Access.Pin.Check(conn)
+		}
 		return err
 	})
 	return t, err
 }
 
-// watchNodes checks the nodes that are in use or silent, and forgets those that have left.
+// watchNodes checks the nodes that are in use or silent, and forgets those that have left. It also
+// connects to each new member, so that links can still be verified after a change of password.
 func (c *cluster) watchNodes(ctx context.Context) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -170,6 +182,9 @@ func (c *cluster) watchNodes(ctx context.Context) {
 		v := c.view.Load()
 		primaries, members := v.primaries(), v.members()
 		c.mu.Lock()
+		for _, addr := range members {
+			c.nodeLocked(addr)
+		}
 		for addr, n := range c.nodes {
 			if len(n.links) == 0 && n.callers == 0 && !slices.Contains(members, addr) {
 				n.closeControl()
@@ -177,7 +192,8 @@ func (c *cluster) watchNodes(ctx context.Context) {
 				continue
 			}
 			c.abandonIfHung(n, slices.Contains(primaries, addr))
-			if (len(n.links) > 0 || n.silentSince.Load() != 0) && n.checking.CompareAndSwap(false, true) {
+			if (!n.watched || len(n.links) > 0 || n.silentSince.Load() != 0) && n.checking.CompareAndSwap(false, true) {
+				n.watched = true
 				wg.Go(func() {
 					c.ping(ctx, addr)
 					n.checking.Store(false)

@@ -9,6 +9,7 @@
 //   - A request is not sent again after a later write for its slot may have executed (round.go).
 //   - Replies are streamed. Everything that has to be buffered is charged to a budget (budget.go).
 //   - A link carries another session's requests only if both have the same settings (batch.go).
+//   - A link carries requests only to the cluster that the proxy first saw (membership.go).
 //
 // A function that returns an error ends the session, unless the error is a replyError.
 package proxy
@@ -80,6 +81,7 @@ type Proxy struct {
 func New(ctx context.Context, o Options) (*Proxy, error) {
 	p := &Proxy{o: o, commands: newCommands()}
 	p.o.stallTimeout = cmp.Or(o.stallTimeout, stallTimeout)
+	p.o.Access.Pin = cmp.Or(o.Access.Pin, new(wire.Pin))
 	p.budget.limit = bufferLimit(o.Memory)
 	p.cluster = newCluster(&p.o, &p.stats)
 	if err := p.cluster.refresh(ctx, ""); err != nil {

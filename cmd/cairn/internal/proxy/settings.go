@@ -56,6 +56,11 @@ func (s *session) handshake(l *link) error {
 		return err
 	case refusal == resp.ErrMaxClients:
 		return replyError(refusal + " on node " + l.addr)
+	}
+	if err := s.cluster.verifyLink(s.ctx, l); err != nil {
+		return err
+	}
+	switch {
 	case refusal != "":
 		s.denied = replyError(refusal)
 	case open && s.protected:

@@ -4,13 +4,14 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
+	"iter"
 	"math/rand/v2"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/cairndb/cairn/cmd/cairn/internal/remote"
 	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/engine/wake"
 	"github.com/cairndb/cairn/server/wire"
@@ -96,8 +97,9 @@ type cluster struct {
 	source    string     // the node that reported the view
 	hubSeen   time.Duration
 
-	mu    sync.Mutex
-	nodes map[string]*node
+	mu              sync.Mutex
+	nodes           map[string]*node
+	nextOutsiderLog time.Duration // a clock value
 }
 
 type hub struct {
@@ -140,9 +142,7 @@ func (c *cluster) run(ctx context.Context) {
 // checkHub replaces a hub that has left the cluster, and therefore gets no messages.
 func (c *cluster) checkHub(ctx context.Context) {
 	if h := c.hub.Load(); !slices.Contains(c.view.Load().members(), h.addr) && !c.isSilent(h.addr) {
-		if t, err := c.readTopology(ctx, h.addr); err == nil && len(t.Shards) == 0 {
-			c.replaceHub(h)
-		}
+		_, _ = c.readTopology(ctx, h.addr) // calls exclude if so
 	}
 }
 
@@ -176,13 +176,11 @@ func (c *cluster) refresh(ctx context.Context, from string) error {
 	var partial wire.Topology
 	var partialSource string
 	old := c.view.Load()
-	for _, addr := range c.sources(from) {
+	for addr := range c.sources(ctx, from) {
 		t, err := c.readTopology(ctx, addr)
 		switch {
 		case err != nil:
 			failures = append(failures, err)
-		case old != nil && old.Cluster && !t.Cluster:
-			failures = append(failures, fmt.Errorf("%s is no longer a cluster node", addr))
 		case t.Covered() == nil:
 			c.install(t, addr)
 			return nil
@@ -203,25 +201,29 @@ func (c *cluster) refresh(ctx context.Context, from string) error {
 	return nil
 }
 
-// sources lists the nodes to ask for the topology. Those that failed last time come last.
-func (c *cluster) sources(first string) []string {
-	all := []string{cmp.Or(first, c.source), c.source}
+// sources yields the nodes to ask for the topology. Those that failed last time come last.
+func (c *cluster) sources(ctx context.Context, first string) iter.Seq[string] {
+	known := []string{cmp.Or(first, c.source), c.source}
 	if v := c.view.Load(); v != nil {
-		all = append(all, v.members()...)
+		known = append(known, v.members()...)
 	}
-	var responsive, silent []string
-	seen := map[string]bool{"": true}
-	for _, addr := range append(all, c.o.Seeds...) {
-		switch {
-		case seen[addr]:
-		case c.isSilent(addr):
-			silent = append(silent, addr)
-		default:
-			responsive = append(responsive, addr)
+	return func(yield func(string) bool) {
+		var silent []string
+		seen := map[string]bool{"": true}
+		for _, addrs := range []iter.Seq[string]{slices.Values(known), remote.Expand(ctx, c.o.Seeds)} {
+			for addr := range addrs {
+				switch {
+				case seen[addr]:
+				case c.isSilent(addr):
+					silent = append(silent, addr)
+				case !yield(addr):
+					return
+				}
+				seen[addr] = true
+			}
 		}
-		seen[addr] = true
+		slices.Values(silent)(yield)
 	}
-	return append(responsive, silent...)
 }
 
 func (c *cluster) install(t wire.Topology, source string) {

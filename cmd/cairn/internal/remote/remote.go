@@ -4,6 +4,7 @@ package remote
 
 import (
 	"context"
+	"errors"
 	"strconv"
 	"sync"
 
@@ -13,9 +14,20 @@ import (
 // A Dialer connects to a node, like wire.Endpoint.Dial. The connection outlives ctx.
 type Dialer func(ctx context.Context, addr string) (*wire.Conn, error)
 
-// Login returns a Dialer that authenticates as the user of a.
+// Login returns a Dialer that authenticates as the user of a. The caller must apply a.Pin.
 func Login(a wire.Access) Dialer {
 	return Prepared(a.Dial, a.Login)
+}
+
+// Administer is like Login, but rejects the nodes of other clusters than a.Pin's. Unlike
+// wire.Endpoint.Dial, it admits empty nodes, which an administrator adds and removes.
+func Administer(a wire.Access) Dialer {
+	return Prepared(Login(a), func(c *wire.Conn) error {
+		if err := a.Pin.Check(c); !errors.Is(err, wire.ErrNoCluster) {
+			return err
+		}
+		return nil
+	})
 }
 
 // Prepared returns a Dialer that calls prepare with each new connection.

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -17,6 +18,11 @@ import (
 // first connection, after its first command, until release is called. release returns when the node
 // has executed that data.
 func delayingProxy(t *testing.T, to *testnode.Node) (port string, release func()) {
+	return switchingProxy(t, to, to)
+}
+
+// switchingProxy is like delayingProxy, but forwards all connections after the first to next.
+func switchingProxy(t *testing.T, initial, next *testnode.Node) (port string, release func()) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -30,7 +36,9 @@ func delayingProxy(t *testing.T, to *testnode.Node) (port string, release func()
 	})
 	pass := func(client net.Conn, wait bool) {
 		defer client.Close()
+		to := next
 		if wait {
+			to = initial
 			defer close(executed)
 		}
 		node, err := net.Dial("tcp", to.Addr())
@@ -129,6 +137,30 @@ func TestDeletedKeysStayDeleted(t *testing.T) {
 	}
 	if got := mustDo(t, b, "CLUSTER", "COUNTKEYSINSLOT", "5061"); got != "1" {
 		t.Errorf("got %s migrated keys, want 1", got)
+	}
+}
+
+// TestStaleCopyDeletionSparesOtherCluster gives the target's address to another cluster after a
+// MIGRATE has timed out.
+func TestStaleCopyDeletionSparesOtherCluster(t *testing.T) {
+	testnode.Parallel(t)
+	nodes, other := testnode.StartCluster(t, 2), testnode.StartCluster(t, 1)[0]
+	a, b := nodes[0], nodes[1]
+	mustDo(t, b, "ACL", "SETUSER", "default", "-cairn.transfer") // as if it ran an older release
+	mustDo(t, a, "SET", "bar", "ours")
+	mustDo(t, other, "SET", "bar", "theirs")
+	mustDo(t, other, "CONFIG", "RESETSTAT")
+	mustDo(t, b, "CLUSTER", "SETSLOT", "5061", "IMPORTING", mustDo(t, a, "CLUSTER", "MYID"))
+	mustDo(t, a, "CLUSTER", "SETSLOT", "5061", "MIGRATING", mustDo(t, b, "CLUSTER", "MYID"))
+	port, release := switchingProxy(t, b, other)
+	if v, err := a.Do("MIGRATE", "127.0.0.1", port, "bar", "0", "2000", "REPLACE"); v.Code() != "IOERR" {
+		t.Fatalf("MIGRATE: got %v, %v; want IOERR", v, err)
+	}
+	release()
+	attempted := regexp.MustCompile(`cmdstat_(del:|cluster\|myid:calls=[2-9])`)
+	poll.Until(t, "an attempt to delete has ended", func() bool { return attempted.MatchString(mustDo(t, other, "INFO", "commandstats")) })
+	if got := mustDo(t, other, "GET", "bar"); got != "theirs" {
+		t.Errorf("the other cluster's key: got %q", got)
 	}
 }
 
