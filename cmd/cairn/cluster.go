@@ -8,6 +8,8 @@ type clusterCmd struct {
 	Add       clusterAddCmd       `cmd:"" help:"Add a shard with its replicas and move slots to it, or add replicas. Shows the plan first."`
 	Remove    clusterRemoveCmd    `cmd:"" help:"Remove nodes, after moving their slots to other shards. Shows the plan first."`
 	Replace   clusterReplaceCmd   `cmd:"" help:"Replace a lost or running node with an empty one. Shows the plan first."`
+	Reconcile clusterReconcileCmd `cmd:"" help:"Form, grow, shrink or repair a cluster until it has the given nodes, shards and replicas."`
+	PreStop   clusterPreStopCmd   `cmd:"" hidden:"" help:"The preStop hook of the Helm chart: wait until this pod may stop."`
 	Failover  clusterFailoverCmd  `cmd:"" help:"Promote a replica to primary without losing writes. Shows the plan first."`
 	Up        clusterUpCmd        `cmd:"" help:"Start a cluster on 127.0.0.1, or resume it with its data; Ctrl-C stops it."`
 	Recover   clusterRecoverCmd   `cmd:"" help:"Rebuild the Raft group after a permanent loss of quorum."`

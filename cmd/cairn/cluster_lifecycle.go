@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"time"
@@ -194,20 +195,28 @@ type lifecycleReport struct {
 
 type planFunc func(context.Context, *lifecycle.Operator) (*lifecycle.Plan, error)
 
-// execute prints the plan of an operation, asks for confirmation, and executes it.
-func (f *lifecycleFlags) execute(out *output, access *accessFlags, seed string, force bool, plan planFunc) (err error) {
+// operator returns an Operator that reports its progress to text.
+func (f *lifecycleFlags) operator(text io.Writer) (*lifecycle.Operator, error) {
 	if f.Timeout <= 0 || f.Wait <= 0 {
-		return usageError("--timeout and --wait must be positive")
+		return nil, usageError("--timeout and --wait must be positive")
 	}
-	text := f.text(out)
-	o := &lifecycle.Operator{
-		Timeout: f.Timeout, Wait: f.Wait, Force: force,
+	return &lifecycle.Operator{
+		Timeout: f.Timeout, Wait: f.Wait,
 		Logf: func(format string, args ...any) { fmt.Fprintf(text, format+"\n", args...) },
 		Progress: func(label, unit string, total int64) (func(int64), func()) {
 			bar := progress.NewBar(text, label, unit, total)
 			return bar.Set, bar.End
 		},
+	}, nil
+}
+
+// execute prints the plan of an operation, asks for confirmation, and executes it.
+func (f *lifecycleFlags) execute(out *output, access *accessFlags, seed string, force bool, plan planFunc) (err error) {
+	o, err := f.operator(f.text(out))
+	if err != nil {
+		return err
 	}
+	o.Force = force
 	defer o.Close()
 	if dir, err := os.UserCacheDir(); err == nil {
 		o.JournalDir = filepath.Join(dir, "cairn", "removed")

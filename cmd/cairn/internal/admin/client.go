@@ -178,12 +178,7 @@ func (a *Client) query(ctx context.Context, answer *NodeState) error {
 // admit discards the state of a node of another cluster. A query changes nothing, so its own replies
 // can serve as the check. That also detects a node that changes clusters under a pooled connection.
 func (answer *NodeState) admit(pin *wire.Pin) error {
-	id := wire.IdentityOf(answer.fields)
-	id.Standalone = answer.standalone
-	for _, n := range answer.nodes {
-		id.Nodes = append(id.Nodes, n.ID)
-	}
-	err := pin.Admit(id)
+	err := pin.Admit(answer.Identity())
 	if answer.nonMember = errors.Is(err, wire.ErrNoCluster); err == nil || answer.nonMember {
 		return nil
 	}

@@ -32,6 +32,16 @@ func (answer *NodeState) Peers() (peers []Peer) {
 	return peers
 }
 
+// Identity returns the evidence of which cluster the node belongs to.
+func (answer *NodeState) Identity() wire.Identity {
+	id := wire.IdentityOf(answer.fields)
+	id.Standalone = answer.standalone
+	for _, n := range answer.nodes {
+		id.Nodes = append(id.Nodes, n.ID)
+	}
+	return id
+}
+
 // KeyCount returns the number of keys in all databases, or -1 if it is unknown.
 func (answer *NodeState) KeyCount() int64 { return answer.keys }
 

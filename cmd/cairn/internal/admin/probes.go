@@ -61,6 +61,7 @@ func (a *Client) findCluster(ctx context.Context, seeds []string) string {
 	defer cancel()
 	var addrs []string
 	for _, seed := range seeds {
+		seed, _, _ = strings.Cut(seed, "@") // drop the bus port
 		host, port, _ := net.SplitHostPort(seed)
 		ips, _ := net.DefaultResolver.LookupHost(ctx, host) // a name without addresses is no cluster
 		for _, ip := range ips {

@@ -74,6 +74,10 @@ func (o *Operator) planJoin(ctx context.Context, p *Plan, v *view, n *joiningNod
 	if differ, _ := admin.DifferentUsers(ref.users, n.users); n.member != nil && len(differ) == 0 {
 		return
 	}
+	o.stepJoin(p, n, ref)
+}
+
+func (o *Operator) stepJoin(p *Plan, n *joiningNode, ref *profile) {
 	p.step("join", n.Addr, fmt.Sprintf("Join %s to the cluster", n), func(ctx context.Context) error { return o.join(ctx, n, ref) })
 }
 

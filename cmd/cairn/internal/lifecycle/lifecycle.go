@@ -43,6 +43,8 @@ type Operator struct {
 
 	seeds []string // the nodes through which to inspect the cluster; Seed if empty
 	pool  remote.Pool
+	// reconciling is set by Reconcile, which must also add nodes during a rolling upgrade.
+	reconciling bool
 }
 
 // Close closes the connections to the nodes.
@@ -66,7 +68,7 @@ type Plan struct {
 
 // Step is one change to the cluster.
 type Step struct {
-	// Action is join, replicate, rebalance, drain, failover, remove or persist.
+	// Action is create, join, replicate, rebalance, drain, failover, remove, configure or persist.
 	Action      string `json:"action"`
 	Node        string `json:"node"`
 	Description string `json:"description"`
@@ -113,9 +115,26 @@ func (p *Plan) checked() (*Plan, error) {
 	case 0:
 		return p, nil
 	case p.overridable:
-		return nil, fmt.Errorf("%w\nNothing was changed. To proceed regardless, pass --force", errors.Join(p.problems...))
+		return nil, overridableError{errors.Join(p.problems...)}
 	}
 	return nil, errors.Join(p.problems...)
+}
+
+// overridableError lists problems that Operator.Force would all override.
+type overridableError struct{ problems error }
+
+func (e overridableError) Unwrap() error { return e.problems }
+
+func (e overridableError) Error() string {
+	return e.problems.Error() + "\nNothing was changed. To proceed regardless, pass --force"
+}
+
+// withoutOverride removes the advice to pass --force, for an operation that lacks that flag.
+func withoutOverride(err error) error {
+	if e, ok := errors.AsType[overridableError](err); ok {
+		return e.problems
+	}
+	return err
 }
 
 // String formats the plan for display.
@@ -226,9 +245,9 @@ func (o *Operator) verifyMembers(check func(*view) error) func(context.Context) 
 			if slices.ContainsFunc(v.voters(), func(id string) bool { return v.byID(id) == nil }) {
 				return errors.New("a removed node is still a voter of the Raft group")
 			}
-			if voters := len(v.voters()); voters < minVoters && len(v.filter((*node).live)) >= minVoters {
+			if err := v.checkEnoughVoters(); err != nil {
 				announce()
-				return fmt.Errorf("the Raft group has only %d of %d voters", voters, minVoters)
+				return err
 			}
 			return v.checkGroupSettled()
 		})

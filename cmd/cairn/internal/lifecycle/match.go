@@ -108,6 +108,12 @@ func (o *Operator) compare(p *Plan, n, ref *profile, replica bool) {
 	}
 	if have, want := n.info("cairn_version"), ref.info("cairn_version"); !strings.Contains(n.server.Text, "cairn_version:") {
 		p.reject("%s is not a Cairn node", n)
+	} else if o.reconciling && replica {
+		// A shard that has lost a member must not wait for the end of a rolling upgrade, which in
+		// turn waits for the shard.
+		if have != want {
+			p.warn("%s runs version %s, but %s runs %s.", n, have, ref, want)
+		}
 	} else if have != want {
 		o.rejectUnlessForced(p, "%s runs version %s, but %s runs %s: install the same version", n, have, ref, want)
 	} else if len(n.config.Elems) != len(ref.config.Elems) { // builds from source may have no version

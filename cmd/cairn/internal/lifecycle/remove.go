@@ -62,6 +62,11 @@ func (o *Operator) Remove(ctx context.Context, r Removal) (*Plan, error) {
 		}
 		leaving = append(leaving, found...)
 	}
+	return o.planRemoval(ctx, p, v, leaving, r)
+}
+
+// planRemoval completes a plan with the removal of some members.
+func (o *Operator) planRemoval(ctx context.Context, p *Plan, v *view, leaving []*node, r Removal) (*Plan, error) {
 	leaving = v.filter(func(n *node) bool { return slices.Contains(leaving, n) })
 	o.checkRemainingQuorum(p, v, leaving)
 	// Two nodes have one voter, and the Raft group cannot pass that role to the other node.

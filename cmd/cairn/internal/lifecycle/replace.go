@@ -31,7 +31,6 @@ func (o *Operator) Replace(ctx context.Context, oldAddr string, with NewNode) (*
 	}
 	n, p := added[0], newPlan()
 	old := slices.DeleteFunc(o.at(ctx, v, oldAddr), func(m *node) bool { return m.ID == n.id() })
-	p.verify = o.verifyMembers(func(v *view) error { return cmp.Or(v.checkRemoved(old), v.checkAdded(added)) })
 	if len(old) == 0 {
 		if n.unassigned(v) {
 			return nil, v.unknown(oldAddr)
@@ -39,6 +38,7 @@ func (o *Operator) Replace(ctx context.Context, oldAddr string, with NewNode) (*
 		if oldAddr != with.Addr {
 			o.planForgotten(ctx, p, v, oldAddr)
 		}
+		p.verify = o.verifyReplaced(nil, n)
 		p.Result = fmt.Sprintf("%s is a working member of the cluster, and no other member has the address %s.", n, oldAddr)
 		return p.checked()
 	}
@@ -46,6 +46,16 @@ func (o *Operator) Replace(ctx context.Context, oldAddr string, with NewNode) (*
 	if slices.ContainsFunc(old, func(m *node) bool { return !m.live() }) {
 		old = slices.DeleteFunc(old, (*node).live) // another member has taken over the address
 	}
+	return o.planReplacement(ctx, p, v, old, n)
+}
+
+func (o *Operator) verifyReplaced(old []*node, n *joiningNode) func(context.Context) error {
+	return o.verifyMembers(func(v *view) error { return cmp.Or(v.checkRemoved(old), v.checkAdded([]*joiningNode{n})) })
+}
+
+// planReplacement completes a plan in which n succeeds the first of the old members, which all leave.
+func (o *Operator) planReplacement(ctx context.Context, p *Plan, v *view, old []*node, n *joiningNode) (*Plan, error) {
+	p.verify = o.verifyReplaced(old, n)
 	if err := o.planSuccession(ctx, p, v, old[0], n); err != nil {
 		return nil, err
 	}

@@ -33,6 +33,12 @@ func (n *node) leadsGroup() bool { return n.fields["cluster_group_state"] == "le
 // lost reports whether the node is down, as opposed to unreachable from this machine.
 func (n *node) lost() bool { return !n.live() && (n.Failing || errors.Is(n.err, errSuperseded)) }
 
+// named reports whether host is the node's hostname, with or without its domain. A restarted pod
+// keeps its hostname, but not its IP address.
+func (n *node) named(host string) bool {
+	return n.Hostname != "" && (n.Hostname == host || strings.HasPrefix(n.Hostname, host+"."))
+}
+
 // lists reports whether the node's own table contains id.
 func (n *node) lists(id string) bool {
 	return n.live() && slices.ContainsFunc(n.state.Peers(), func(p admin.Peer) bool { return p.ID == id })
@@ -285,6 +291,15 @@ func (v *view) checkQuorum() error {
 	return nil
 }
 
+// checkEnoughVoters returns an error if the Raft group has yet to add the voters that let it survive
+// a failure.
+func (v *view) checkEnoughVoters() error {
+	if voters := len(v.voters()); voters < minVoters && len(v.filter((*node).live)) >= minVoters {
+		return fmt.Errorf("the Raft group has only %d of %d voters", voters, minVoters)
+	}
+	return nil
+}
+
 // checkGroupSettled returns an error unless the Raft group has a leader and an odd number of
 // voters. An even number means that another change follows, which may remove the leader. While a
 // node is down, the group may be unable to make that change, so an even number is then accepted.
@@ -342,10 +357,7 @@ func (o *Operator) at(ctx context.Context, v *view, addr string) []*node {
 	hosts := append(o.lookup(ctx, host), host)
 	return v.filter(func(n *node) bool {
 		h, p, _ := net.SplitHostPort(n.Addr)
-		// A restarted pod keeps its hostname but not its IP address. The user may omit the
-		// hostname's domain.
-		named := n.Hostname != "" && (n.Hostname == host || strings.HasPrefix(n.Hostname, host+"."))
-		return self.Err == nil && n.ID == self.Self().ID || p == port && (named || slices.Contains(hosts, h))
+		return self.Err == nil && n.ID == self.Self().ID || p == port && (n.named(host) || slices.Contains(hosts, h))
 	})
 }
 
