@@ -12,14 +12,24 @@ import (
 	"testing"
 
 	apps "k8s.io/api/apps/v1"
-	batch "k8s.io/api/batch/v1"
 	core "k8s.io/api/core/v1"
 	policy "k8s.io/api/policy/v1"
+	rbac "k8s.io/api/rbac/v1"
 	"sigs.k8s.io/yaml"
 )
 
 // objects holds the chart's rendered objects, keyed by kind and name.
 type objects map[string]any
+
+func (o objects) nodes() core.PodTemplateSpec {
+	return o["StatefulSet db"].(*apps.StatefulSet).Spec.Template
+}
+
+func (o objects) reconciler() core.PodTemplateSpec {
+	return o["Deployment db-reconciler"].(*apps.Deployment).Spec.Template
+}
+
+func (o objects) nodeArgs() string { return strings.Join(o.nodes().Spec.Containers[0].Args, " ") }
 
 // helm runs helm with the given values, and returns its output.
 func helm(t *testing.T, values map[string]any, args ...string) (string, error) {
@@ -66,7 +76,9 @@ func decode(t *testing.T, values map[string]any) (objects, error) {
 		}
 		object := map[string]any{
 			"Secret": &core.Secret{}, "Service": &core.Service{}, "StatefulSet": &apps.StatefulSet{},
-			"Job": &batch.Job{}, "PodDisruptionBudget": &policy.PodDisruptionBudget{}, "Deployment": &apps.Deployment{},
+			"ConfigMap": &core.ConfigMap{}, "ServiceAccount": &core.ServiceAccount{}, "ServiceMonitor": &map[string]any{},
+			"Role": &rbac.Role{}, "RoleBinding": &rbac.RoleBinding{},
+			"PodDisruptionBudget": &policy.PodDisruptionBudget{}, "Deployment": &apps.Deployment{},
 		}[head.Kind]
 		if err := yaml.UnmarshalStrict([]byte(part), object); err != nil {
 			t.Fatalf("%v\n%s", err, part)
@@ -87,23 +99,20 @@ func TestOneShard(t *testing.T) {
 			t.Errorf("there is no %s", name)
 		}
 	}
-	if all["Job db-add-1"] != nil || all["Job db-remove"] != nil {
-		t.Error("an installation scales the cluster")
-	}
 	set := all["StatefulSet db"].(*apps.StatefulSet)
 	pod := set.Spec.Template
 	if *set.Spec.Replicas != 3 || len(pod.Annotations) != 0 || len(pod.Spec.TopologySpreadConstraints) != 1 {
 		t.Errorf("%d pods, annotations %v, spread over %v", *set.Spec.Replicas, pod.Annotations, pod.Spec.TopologySpreadConstraints)
 	}
 	node := pod.Spec.Containers[0]
-	if !slices.Contains(node.Args, "$(POD_NAME).db-nodes.data.svc.cluster.local") {
+	if !slices.Contains(node.Args, "$(POD_NAME).db-nodes.data.svc.cluster.local") || !strings.Contains(all.nodeArgs(), "--cluster-host-label $(NODE_NAME)") {
 		t.Errorf("a node is started with %v", node.Args)
 	}
 	if timeout := node.StartupProbe.FailureThreshold * node.StartupProbe.PeriodSeconds; timeout < 3600 {
 		t.Errorf("the startup probe kills a node that replays its log after %d s", timeout)
 	}
 	conf := all["Secret db-conf"].(*core.Secret).StringData["cairn.conf"]
-	for _, line := range []string{`requirepass "a \"quoted\" one"`, "cluster-seeds db-nodes.data.svc.cluster.local:6379", "port 6379", "replication-acks 1"} {
+	for _, line := range []string{`requirepass "a \"quoted\" one"`, "cluster-seeds db-nodes.data.svc.cluster.local:6379", "port 6379", "cluster-preferred-endpoint-type hostname", "replication-acks 1"} {
 		if !slices.Contains(strings.Split(conf, "\n"), line) {
 			t.Errorf("cairn.conf lacks %s:\n%s", line, conf)
 		}
@@ -137,19 +146,10 @@ func TestAllOptions(t *testing.T) {
 			t.Errorf("cairn.conf lacks %s:\n%s", line, conf)
 		}
 	}
-	// Primaries are listed first, and each shard has consecutive pods.
-	want := []string{"cluster", "create"}
-	for _, i := range []int{0, 2, 4, 1, 3, 5} {
-		want = append(want, fmt.Sprintf("db-%d.db-nodes.data.svc.cluster.local:6379", i))
-	}
-	job := all["Job db-form"].(*batch.Job).Spec.Template.Spec
-	if args := job.Containers[0].Args; !slices.Equal(args[:len(want)], want) || len(job.Volumes) != 1 || len(job.Containers[0].VolumeMounts) != 1 {
-		t.Errorf("the cluster is formed by %v", args)
-	}
 }
 
-// TestSecuritySettings checks that the service account and security context apply to both the nodes
-// and the Job.
+// TestSecuritySettings checks that the reconciler shares the nodes' security context, but not their
+// service account.
 func TestSecuritySettings(t *testing.T) {
 	all, err := decode(t, map[string]any{
 		"password": "p", "busSecret": "s", "serviceAccountName": "backups",
@@ -158,11 +158,9 @@ func TestSecuritySettings(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, pod := range []core.PodSpec{
-		all["StatefulSet db"].(*apps.StatefulSet).Spec.Template.Spec, all["Job db-form"].(*batch.Job).Spec.Template.Spec,
-	} {
+	for account, pod := range map[string]core.PodSpec{"backups": all.nodes().Spec, "db-reconciler": all.reconciler().Spec} {
 		s := pod.SecurityContext
-		if pod.ServiceAccountName != "backups" || *s.RunAsUser != 1234 || s.FSGroup != nil ||
+		if pod.ServiceAccountName != account || *s.RunAsUser != 1234 || s.FSGroup != nil ||
 			s.SeccompProfile.Type != core.SeccompProfileTypeRuntimeDefault || !*pod.Containers[0].SecurityContext.ReadOnlyRootFilesystem {
 			t.Errorf("service account %q, security context %v", pod.ServiceAccountName, s)
 		}
@@ -179,33 +177,13 @@ func TestAvailability(t *testing.T) {
 	pod := all["StatefulSet db"].(*apps.StatefulSet).Spec.Template.Spec
 	node := pod.Containers[0]
 	hook := strings.Join(node.Lifecycle.PreStop.Exec.Command, " ")
-	if hook != "/usr/bin/cairn ping --safe-to-stop --wait=60s" || *pod.TerminationGracePeriodSeconds != 180 {
+	if hook != "/usr/bin/cairn cluster pre-stop 6379 --user=default --wait=60s" || *pod.TerminationGracePeriodSeconds < 86400 ||
+		*node.LivenessProbe.TerminationGracePeriodSeconds != 180 {
 		t.Errorf("preStop is %q, with a grace period of %d s", hook, *pod.TerminationGracePeriodSeconds)
 	}
-	job := all["Job db-form"].(*batch.Job).Spec.Template.Spec.Containers[0]
-	if !slices.Contains(node.Args, "$(ZONE)") || node.Env[0].Name != "ZONE" || !slices.Contains(job.Args, "--separate-zones") {
-		t.Errorf("nodes start with %v, and the cluster is formed by %v", node.Args, job.Args)
-	}
-}
-
-// TestScaling checks the Jobs that add and remove nodes when the number of pods changes.
-func TestScaling(t *testing.T) {
-	for before, want := range map[int]struct{ job, hook, args string }{
-		2: {"Job db-add-1", "", "cluster add db-0 db-0 db-1 db-2 db-3 --replicas=1 --yes --wait=10m"},
-		6: {"Job db-remove", "pre-upgrade", "cluster remove db-0 db-4 db-5 --keep-shards --ignore-missing --yes --wait=10m"},
-	} {
-		all, err := decode(t, map[string]any{
-			"password": "p", "busSecret": "s", "shards": 2, "replicas": 1, "scaleFrom": before, "tls": map[string]any{"secretName": "certificates"},
-		})
-		job, ok := all[want.job].(*batch.Job)
-		if err != nil || !ok {
-			t.Fatalf("from %d pods, there is no %s: %v", before, want.job, err)
-		}
-		pod := job.Spec.Template.Spec
-		args := strings.ReplaceAll(strings.Join(pod.Containers[0].Args, " "), ".db-nodes.data.svc.cluster.local:6379", "")
-		if hook := job.Annotations["helm.sh/hook"]; args != want.args || hook != want.hook || len(pod.Volumes) != 1 {
-			t.Errorf("from %d pods: %q as hook %q, with volumes %v", before, args, hook, pod.Volumes)
-		}
+	reconciler := all.reconciler().Spec.Containers[0]
+	if !slices.Contains(node.Args, "$(ZONE)") || node.Env[0].Name != "ZONE" || !slices.Contains(reconciler.Args, "--separate-zones") {
+		t.Errorf("nodes start with %v, and the cluster is formed by %v", node.Args, reconciler.Args)
 	}
 }
 

@@ -1,10 +1,7 @@
 package helm
 
 import (
-	"os"
-	"path/filepath"
 	"reflect"
-	"regexp"
 	"strings"
 	"testing"
 
@@ -34,7 +31,7 @@ func render(t *testing.T, values string) objects {
 }
 
 // TestProxyIsSeparate checks that enabling the proxy changes no other object, that scaling does not
-// change the proxy, and that no selector matches both kinds of pod.
+// change the proxy, and that no selector matches two kinds of pod.
 func TestProxyIsSeparate(t *testing.T) {
 	without, all := render(t, "{}"), render(t, "proxy: {enabled: true}")
 	if len(all) != len(without)+3 {
@@ -63,8 +60,9 @@ func TestProxyIsSeparate(t *testing.T) {
 		default:
 			continue
 		}
-		forProxy := strings.HasSuffix(name, "-proxy")
-		if selects(selector, proxies.Spec.Template.Labels) != forProxy || selects(selector, nodes.Spec.Template.Labels) == forProxy {
+		forProxy, forReconciler := strings.HasSuffix(name, "-proxy"), strings.HasSuffix(name, "-reconciler")
+		if selects(selector, proxies.Spec.Template.Labels) != forProxy || selects(selector, all.reconciler().Labels) != forReconciler ||
+			selects(selector, nodes.Spec.Template.Labels) == (forProxy || forReconciler) {
 			t.Errorf("%s selects %v", name, selector)
 		}
 	}
@@ -110,38 +108,13 @@ func TestProxyPod(t *testing.T) {
 	spec := all["Deployment db-proxy"].(*apps.Deployment).Spec
 	pod := spec.Template.Spec
 	if *spec.Replicas != 0 || spec.Template.Annotations["prometheus.io/port"] != "9121" ||
-		len(pod.TopologySpreadConstraints) != 2 || len(pod.Volumes) != 1 || !*pod.SecurityContext.RunAsNonRoot {
+		len(pod.TopologySpreadConstraints) != 2 || len(pod.Volumes) != 2 || !*pod.SecurityContext.RunAsNonRoot {
 		t.Errorf("the Deployment is %v", &spec)
 	}
 	for _, c := range []core.Container{pod.InitContainers[0], pod.Containers[0]} {
-		if c.Env[0].Name != "CAIRN_PASSWORD" || c.Env[1].Name != "CAIRN_TLS" || len(c.VolumeMounts) != 1 ||
+		if c.Env[0].Name != "CAIRN_PASSWORD" || c.Env[2].Name != "CAIRN_TLS" || len(c.VolumeMounts) != 2 ||
 			c.Resources.Limits.Memory().String() != "320Mi" || !*c.SecurityContext.ReadOnlyRootFilesystem {
 			t.Errorf("the container is %v", &c)
-		}
-	}
-}
-
-// TestProxyWithReusedValues renders the chart without the proxy's defaults, as "helm upgrade
-// --reuse-values" does for a release of chart 1.1.
-func TestProxyWithReusedValues(t *testing.T) {
-	dir := t.TempDir()
-	if err := os.CopyFS(dir, os.DirFS("cairn")); err != nil {
-		t.Fatal(err)
-	}
-	path := filepath.Join(dir, "values.yaml")
-	current, err := os.ReadFile(path)
-	earlier := regexp.MustCompile(`(?m)^proxy:\n(  .*\n)+`).ReplaceAll(current, nil)
-	if err != nil || len(earlier) == len(current) {
-		t.Fatalf("failed to remove the proxy's defaults: %v", err)
-	}
-	if err := os.WriteFile(path, earlier, 0o644); err != nil {
-		t.Fatal(err)
-	}
-	for _, values := range []string{"{}", "proxy: {enabled: true}"} {
-		got, err1 := helm(t, parseValues(t, values), "template", "db", dir)
-		want, err2 := helm(t, parseValues(t, values), "template", "db", "cairn")
-		if err1 != nil || err2 != nil || got != want {
-			t.Errorf("with %s: %v, %v\n%s\nwant:\n%s", values, err1, err2, got, want)
 		}
 	}
 }

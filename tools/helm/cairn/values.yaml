@@ -3,8 +3,6 @@
 # With one, that would block writes whenever a pod is down, so replication is asynchronous.
 shards: 1
 replicas: 2
-# The number of pods before this upgrade. 0 reads it from the StatefulSet, which "helm template" cannot do.
-scaleFrom: 0
 
 # The image that "make packages" builds. The chart that it packages has that image's version as
 # its tag. "docker load" also tags the image "latest".
@@ -14,29 +12,44 @@ image:
   pullPolicy: IfNotPresent
   pullSecrets: [] # names of Secrets
 
-# Both are required. Clients and replicas authenticate with the password. Only the nodes use the
-# cluster bus secret.
+# Clients and replicas authenticate with the password. Only the nodes use the cluster bus secret.
+# Set both, or name an existing Secret with the keys "password" and "bus-secret".
 password: ""
 busSecret: ""
+existingSecret: ""
 
 storage:
-  size: 10Gi
+  size: 10Gi # Kubernetes allows no change after the installation
+  resize: "" # a larger size, to which the reconciler grows every volume
   className: "" # empty for the default StorageClass
 
 # Pods are spread over hosts where possible. With zones: true they are also spread evenly over
 # zones, and shards are formed from pods in different zones. That needs at least replicas + 1
 # zones, and the label topology.kubernetes.io/zone on the pods (PodTopologyLabelsAdmission).
-# The installation fails if a shard's zones cannot be confirmed, unless requireSeparateZones is false.
+# No cluster is formed if a shard's zones cannot be confirmed, unless requireSeparateZones is false.
 zones: false
 requireSeparateZones: true
 
 # How long a stopping pod waits for other voters and for the members of its shard to recover.
 stopWaitSeconds: 300
+# How long a pod that a scale-in has deleted keeps serving while it waits to be drained.
+drainSeconds: 604800
 updateStrategy:
   type: RollingUpdate # OnDelete restarts no pod until you delete it
 
-# An existing ServiceAccount, for example one that is bound to an IAM role for backups.
+# An existing ServiceAccount for the nodes, for example one that is bound to an IAM role for backups.
 serviceAccountName: ""
+rbac:
+  create: true # if false, create the Roles and RoleBindings of templates/rbac.yaml yourself
+
+# The Deployment RELEASE-reconciler, which forms, scales and repairs the cluster.
+reconciler:
+  paused: false # stops it, for example during a manual recovery
+  flags: [] # for "cairn cluster reconcile", such as --keep-placement or --tolerance=100
+  resources: {}
+  affinity: {}
+  podAnnotations: {}
+  podLabels: {}
 
 # Where the platform assigns user IDs, as OpenShift does, set the three IDs to null.
 podSecurityContext:
@@ -55,6 +68,7 @@ securityContext:
 # The name of a Secret with tls.crt, tls.key and ca.crt. If it is set, all connections use TLS.
 tls:
   secretName: ""
+  migration: "" # to enable TLS on a running release: listen, then prefer, then require
 
 # Continuous backup: see docs/guides/backup.md. credentials is the name of a Secret whose keys are
 # environment variables, such as AWS_ACCESS_KEY_ID.
@@ -67,6 +81,10 @@ backup:
 metrics:
   enabled: false
   port: 9121
+  serviceMonitor: # for the Prometheus Operator, instead of the annotations
+    enabled: false
+    interval: ""
+    labels: {}
 
 # The Deployment and Service RELEASE-proxy, for clients that are not cluster-aware. Proxies share the
 # nodes' image, password, tls, metrics, service account, security contexts, nodeSelector and tolerations.
@@ -75,6 +93,9 @@ proxy:
   replicas: 2
   flags: [] # for "cairn proxy", such as --memory=1gb, --max-clients=5000 or --retry-for=30s
   resources: {} # a memory limit must exceed --memory, which defaults to 256mb
+  affinity: {}
+  podAnnotations: {}
+  podLabels: {}
 
 # The time allowed for log replay at startup before the startup probe fails.
 startSeconds: 3600
@@ -84,6 +105,20 @@ config: |
   cluster-node-timeout 5000
 
 clusterDomain: cluster.local
-resources: {}
+service:
+  annotations: {}
+
+# For all pods.
 nodeSelector: {}
 tolerations: []
+priorityClassName: ""
+
+# For the nodes. A node sizes itself to total-memory in config, or else to its memory limit, its
+# memory request, or 1Gi.
+resources: {}
+affinity: {}
+podAnnotations: {}
+podLabels: {}
+extraEnv: []
+extraVolumes: []
+extraVolumeMounts: []

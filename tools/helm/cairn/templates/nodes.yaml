@@ -1,10 +1,14 @@
+{{- $directives := include "cairn.directives" . | fromJson }}
+{{- $port := include "cairn.port" . | quote }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: {{ .Release.Name }}
   labels: {{- include "cairn.labels" . | nindent 4 }}
+  annotations:
+    cairn/pods: {{ include "cairn.pods" . | quote }}
 spec:
-  replicas: {{ mul .Values.shards (add .Values.replicas 1) }}
+  replicas: {{ include "cairn.pods" . }}
   serviceName: {{ .Release.Name }}-nodes
   # After an outage all pods must start together, because a replica is not ready without its primary.
   # With this policy a rollout ignores unready pods that it has not reached yet, and many Kubernetes
@@ -16,14 +20,18 @@ spec:
     matchLabels: {{- include "cairn.labels" . | nindent 6 }}
   template:
     metadata:
-      labels: {{- include "cairn.labels" . | nindent 8 }}
-      {{- if .Values.metrics.enabled }}
-      annotations: {{- include "cairn.scrape" . | nindent 8 }}
-      {{- end }}
+      {{- include "cairn.podMetadata" (list . "cairn.labels" .Values) | nindent 6 }}
     spec:
       # The preStop hook's wait, then two minutes for a planned failover and a flush.
-      terminationGracePeriodSeconds: {{ add .Values.stopWaitSeconds 120 }}
+      terminationGracePeriodSeconds: {{ add (max .Values.stopWaitSeconds (.Values.drainSeconds | default 604800)) 120 }}
       {{- include "cairn.pod" . | nindent 6 }}
+      {{- with .Values.serviceAccountName }}
+      serviceAccountName: {{ . | quote }}
+      {{- end }}
+      automountServiceAccountToken: true # for the preStop hook
+      {{- with .Values.affinity }}
+      affinity: {{- toYaml . | nindent 8 }}
+      {{- end }}
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
@@ -45,6 +53,22 @@ spec:
             - /etc/cairn/conf/cairn.conf
             - --cluster-announce-hostname
             - $(POD_NAME).{{ include "cairn.domain" . }}
+            - --cluster-host-label
+            - $(NODE_NAME)
+            {{- range $name, $file := dict "requirepass" "secrets/password" "masterauth" "secrets/password" "cluster-bus-secret" "bus/bus-secret" }}
+            {{- if not (or (hasKey $directives $name) (hasKey $directives (print $name "-file"))) }}
+            - --{{ $name }}-file
+            - /etc/cairn/{{ $file }}
+            {{- end }}
+            {{- end }}
+            {{- with include "cairn.memory" . }}
+            - --total-memory
+            - {{ . }}
+            {{- end }}
+            {{- range $name, $value := include "cairn.migrationDirectives" . | fromYaml }}
+            - --{{ $name }}
+            - {{ quote $value }}
+            {{- end }}
             {{- if .Values.zones }}
             - --availability-zone
             - $(ZONE)
@@ -58,13 +82,21 @@ spec:
             - name: POD_NAME
               valueFrom:
                 fieldRef: {fieldPath: metadata.name}
+            - name: NODE_NAME
+              valueFrom:
+                fieldRef: {fieldPath: spec.nodeName}
             {{- include "cairn.access" . | nindent 12 }}
+            {{- with .Values.extraEnv }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
           {{- with .Values.backup.credentials }}
           envFrom:
             - secretRef: {name: {{ . }}}
           {{- end }}
           ports:
-            - {name: redis, containerPort: 6379}
+            {{- range include "cairn.listeners" . | fromJsonArray }}
+            - {name: {{ .name }}, containerPort: {{ .port }}}
+            {{- end }}
             - {name: bus, containerPort: 16379}
             - {name: bus-udp, containerPort: 16379, protocol: UDP}
             {{- if .Values.metrics.enabled }}
@@ -72,25 +104,27 @@ spec:
             {{- end }}
           # A node does not respond during log replay. The other probes start after this one succeeds.
           startupProbe:
-            exec: {command: [/usr/bin/cairn, ping]}
+            exec: {command: [/usr/bin/cairn, ping, {{ $port }}]}
             periodSeconds: 5
             timeoutSeconds: 5
             failureThreshold: {{ div (add .Values.startSeconds 4) 5 }}
+            terminationGracePeriodSeconds: {{ add .Values.stopWaitSeconds 120 }}
           # Fails for a replica that is not in sync, a voter that grants no leases yet, and an empty node.
           readinessProbe:
-            exec: {command: [/usr/bin/cairn, ping, --in-step]}
+            exec: {command: [/usr/bin/cairn, ping, {{ $port }}, --in-step]}
             periodSeconds: 10
             timeoutSeconds: 5
           # A disk that stalls briefly must not cause a restart.
           livenessProbe:
-            exec: {command: [/usr/bin/cairn, ping, --timeout, 10s]}
+            exec: {command: [/usr/bin/cairn, ping, {{ $port }}, --timeout, 10s]}
             periodSeconds: 30
             timeoutSeconds: 15
             failureThreshold: 6
-          # Delays shutdown until the cluster can tolerate the loss of this node.
+            terminationGracePeriodSeconds: {{ add .Values.stopWaitSeconds 120 }}
+          # Delays a restart until the cluster can spare this node, and a scale-in until it is drained.
           lifecycle:
             preStop:
-              exec: {command: [/usr/bin/cairn, ping, --safe-to-stop, "--wait={{ int .Values.stopWaitSeconds }}s"]}
+              exec: {command: [/usr/bin/cairn, cluster, pre-stop, {{ $port }}, --user=default, "--wait={{ int .Values.stopWaitSeconds }}s"]}
           {{- with .Values.resources }}
           resources: {{- toYaml . | nindent 12 }}
           {{- end }}
@@ -98,13 +132,21 @@ spec:
             - {name: data, mountPath: /var/lib/cairn}
             - {name: conf, mountPath: /etc/cairn/conf, readOnly: true}
             - {name: tmp, mountPath: /tmp}
+            - {name: bus-secret, mountPath: /etc/cairn/bus, readOnly: true}
             {{- include "cairn.mounts" . | nindent 12 }}
+            {{- with .Values.extraVolumeMounts }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
       volumes:
         - name: conf
           secret: {secretName: {{ .Release.Name }}-conf, defaultMode: 0440}
         - name: tmp
           emptyDir: {}
+        {{- include "cairn.secretVolume" (list . "bus-secret") | nindent 8 }}
         {{- include "cairn.volumes" . | nindent 8 }}
+        {{- with .Values.extraVolumes }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
   volumeClaimTemplates:
     - metadata:
         name: data

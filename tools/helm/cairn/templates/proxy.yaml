@@ -1,12 +1,8 @@
-{{- /* After "helm upgrade --reuse-values" from chart 1.1, the defaults under proxy are absent. */ -}}
 {{- $proxy := .Values.proxy | default dict }}
 {{- if $proxy.enabled }}
-{{- /* The proxy admits the same clients as the nodes. The last occurrence of a directive applies. */}}
-{{- $directives := dict }}
-{{- range splitList "\n" (.Values.config | default "" | lower) }}
-{{- $words := regexSplit "\\s+" (trim .) -1 }}
-{{- $_ := set $directives (first $words) (rest $words | join " " | trimAll "\"'") }}
-{{- end }}
+{{- /* The proxy admits the same clients as the nodes. */}}
+{{- $directives := include "cairn.directives" . | fromJson }}
+{{- $port := include "cairn.port" . }}
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -18,12 +14,15 @@ spec:
     matchLabels: {{- include "cairn.proxyLabels" . | nindent 6 }}
   template:
     metadata:
-      labels: {{- include "cairn.proxyLabels" . | nindent 8 }}
-      {{- if .Values.metrics.enabled }}
-      annotations: {{- include "cairn.scrape" . | nindent 8 }}
-      {{- end }}
+      {{- include "cairn.podMetadata" (list . "cairn.proxyLabels" $proxy) | nindent 6 }}
     spec:
       {{- include "cairn.pod" . | nindent 6 }}
+      {{- with .Values.serviceAccountName }}
+      serviceAccountName: {{ . | quote }}
+      {{- end }}
+      {{- with $proxy.affinity }}
+      affinity: {{- toYaml . | nindent 8 }}
+      {{- end }}
       automountServiceAccountToken: false
       topologySpreadConstraints:
         {{- range compact (list "kubernetes.io/hostname" (and .Values.zones "topology.kubernetes.io/zone")) }}
@@ -37,46 +36,53 @@ spec:
       initContainers:
         - name: wait
           {{- include "cairn.proxyContainer" . | nindent 10 }}
-          args: [ping, "{{ include "cairn.domain" . }}:6379", --timeout=10s, --wait=10m]
+          args: [ping, "{{ include "cairn.domain" . }}:{{ $port }}", --timeout=10s, --wait=10m]
       containers:
-        - name: proxy
+        {{- /* A proxy has one listener, so a pod runs two during tls.migration. */}}
+        {{- range $i, $listener := include "cairn.listeners" . | fromJsonArray }}
+        {{- with $ }}
+        {{- $metrics := and .Values.metrics.enabled (eq $i 0) }}
+        {{- /* The metrics would count a TCP probe as a connection, and with TLS as a failed handshake. */}}
+        {{- $probe := ternary "httpGet: {path: /metrics, port: metrics}" (printf "tcpSocket: {port: %s}" $listener.name) $metrics }}
+        - name: proxy{{ if $i }}-{{ $listener.name }}{{ end }}
           {{- include "cairn.proxyContainer" . | nindent 10 }}
           args:
             - proxy
             # A ready node, or else any node. Scaling changes neither name, so it restarts no proxy.
-            - {{ .Release.Name }}.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}:6379
-            - {{ include "cairn.domain" . }}:6379
-            - --listen=:6379
+            - {{ .Release.Name }}.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}:{{ $port }}
+            - {{ include "cairn.domain" . }}:{{ $port }}
+            - --listen=:{{ $listener.port }}
             # With a user name, the login also succeeds if config removes the password.
             - --user=default
             {{- if eq (get $directives "protected-mode") "no" }}
             - --protected-mode=no
             {{- end }}
-            {{- if .Values.tls.secretName }}
+            {{- if $listener.tls }}
             - --tls-cert-file=/etc/cairn/tls/tls.crt
             - --tls-key-file=/etc/cairn/tls/tls.key
             {{- if not (has (get $directives "tls-auth-clients") (list "no" "optional")) }}
             - --tls-ca-cert-file=/etc/cairn/tls/ca.crt
             {{- end }}
             {{- end }}
-            {{- if .Values.metrics.enabled }}
+            {{- if $metrics }}
             - --metrics-address=:{{ .Values.metrics.port }}
             {{- end }}
             {{- range $proxy.flags }}
             - {{ quote . }}
             {{- end }}
           ports:
-            - {name: redis, containerPort: 6379}
-            {{- if .Values.metrics.enabled }}
+            - {name: {{ $listener.name }}, containerPort: {{ $listener.port }}}
+            {{- if $metrics }}
             - {name: metrics, containerPort: {{ .Values.metrics.port }}}
             {{- end }}
-          # No probe depends on the nodes: an outage must not restart the proxy, and with --wait, the
-          # cluster is formed only after all pods are ready.
+          # No probe depends on the nodes, because an outage must not restart the proxy.
           readinessProbe:
-            {{- include "cairn.proxyProbe" . | nindent 12 }}
+            {{ $probe }}
+            timeoutSeconds: 5
             periodSeconds: 5
           livenessProbe:
-            {{- include "cairn.proxyProbe" . | nindent 12 }}
+            {{ $probe }}
+            timeoutSeconds: 5
             periodSeconds: 10
             failureThreshold: 6
           {{- if semverCompare ">=1.30-0" .Capabilities.KubeVersion.Version }}
@@ -85,9 +91,9 @@ spec:
             preStop:
               sleep: {seconds: 5}
           {{- end }}
-      {{- if .Values.tls.secretName }}
+        {{- end }}
+        {{- end }}
       volumes: {{- include "cairn.volumes" . | nindent 8 }}
-      {{- end }}
 ---
 apiVersion: v1
 kind: Service
@@ -97,7 +103,7 @@ metadata:
 spec:
   selector: {{- include "cairn.proxyLabels" . | nindent 4 }}
   ports:
-    - {name: redis, port: 6379}
+    {{- include "cairn.servicePorts" . | indent 4 }}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget

@@ -4,10 +4,13 @@ kind: Service
 metadata:
   name: {{ .Release.Name }}
   labels: {{- include "cairn.labels" . | nindent 4 }}
+  {{- with (.Values.service).annotations }}
+  annotations: {{- toYaml . | nindent 4 }}
+  {{- end }}
 spec:
   selector: {{- include "cairn.labels" . | nindent 4 }}
   ports:
-    - {name: redis, port: 6379}
+    {{- include "cairn.servicePorts" . | indent 4 }}
 ---
 # A headless Service with DNS names for the nodes, which must discover each other before they are ready.
 apiVersion: v1
@@ -20,7 +23,7 @@ spec:
   publishNotReadyAddresses: true
   selector: {{- include "cairn.labels" . | nindent 4 }}
   ports:
-    - {name: redis, port: 6379}
+    {{- include "cairn.servicePorts" . | indent 4 }}
     - {name: bus, port: 16379}
 ---
 apiVersion: policy/v1

@@ -3,16 +3,13 @@ app.kubernetes.io/name: cairn
 app.kubernetes.io/instance: {{ .Release.Name }}
 {{- end }}
 
-{{- define "cairn.domain" -}}
-{{ .Release.Name }}-nodes.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
-{{- end }}
-
 {{- /* The environment that "cairn ping" and "cairn cluster" need to connect to a node. */ -}}
 {{- define "cairn.access" -}}
 - name: CAIRN_PASSWORD
   valueFrom:
-    secretKeyRef: {name: {{ .Release.Name }}-conf, key: password}
-{{- if .Values.tls.secretName }}
+    secretKeyRef: {name: {{ .Values.existingSecret | default (print .Release.Name "-conf") | quote }}, key: password}
+- {name: CAIRN_PASSWORD_FILE, value: /etc/cairn/secrets/password}
+{{- if (include "cairn.listeners" . | fromJsonArray | first).tls }}
 - {name: CAIRN_TLS, value: "true"}
 - {name: CAIRN_CACERT, value: /etc/cairn/tls/ca.crt}
 - {name: CAIRN_CERT, value: /etc/cairn/tls/tls.crt}
@@ -21,12 +18,26 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{- end }}
 
 {{- define "cairn.mounts" -}}
+- {name: password, mountPath: /etc/cairn/secrets, readOnly: true}
 {{- if .Values.tls.secretName }}
 - {name: tls, mountPath: /etc/cairn/tls, readOnly: true}
 {{- end }}
 {{- end }}
 
+{{- /* A volume with one file of the credentials. Its arguments are the context and the file's name. */ -}}
+{{- define "cairn.secretVolume" -}}
+{{- $name := last . }}
+{{- with first . -}}
+- name: {{ $name }}
+  secret:
+    secretName: {{ .Values.existingSecret | default (print .Release.Name "-conf") | quote }}
+    items: [{key: {{ $name }}{{ if not .Values.existingSecret }}-file{{ end }}, path: {{ $name }}}]
+    defaultMode: 0440
+{{- end }}
+{{- end }}
+
 {{- define "cairn.volumes" -}}
+{{ include "cairn.secretVolume" (list . "password") }}
 {{- if .Values.tls.secretName }}
 - name: tls
   secret: {secretName: {{ .Values.tls.secretName }}, defaultMode: 0440}
@@ -36,8 +47,8 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{- /* The settings that all pods share. */ -}}
 {{- define "cairn.pod" -}}
 securityContext: {{- toYaml .Values.podSecurityContext | nindent 2 }}
-{{- with .Values.serviceAccountName }}
-serviceAccountName: {{ . | quote }}
+{{- with .Values.priorityClassName }}
+priorityClassName: {{ . | quote }}
 {{- end }}
 {{- with .Values.nodeSelector }}
 nodeSelector: {{- toYaml . | nindent 2 }}
@@ -59,10 +70,26 @@ imagePullPolicy: {{ .Values.image.pullPolicy }}
 securityContext: {{- toYaml .Values.securityContext | nindent 2 }}
 {{- end }}
 
-{{- define "cairn.scrape" -}}
-prometheus.io/scrape: "true"
-prometheus.io/port: {{ .Values.metrics.port | quote }}
-prometheus.io/path: /metrics
+{{- /* A pod's labels and annotations. The arguments are the context, the template of the selector's
+       labels, and the values with podLabels and podAnnotations. */ -}}
+{{- define "cairn.podMetadata" -}}
+{{- $root := first . }}
+{{- $labels := set (include (index . 1) $root | fromYaml) "app.kubernetes.io/part-of" "cairn" }}
+{{- $annotations := (last .).podAnnotations | default dict | deepCopy }}
+{{- with $root.Values.metrics }}
+{{- if and .enabled (not (.serviceMonitor).enabled) }}
+{{- $_ := merge $annotations (dict "prometheus.io/scrape" "true" "prometheus.io/port" (toString .port) "prometheus.io/path" "/metrics") }}
+{{- end }}
+{{- end -}}
+labels: {{- merge $labels ((last .).podLabels | default dict) | toYaml | nindent 2 }}
+{{- with $annotations }}
+annotations: {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- end }}
+
+{{- define "cairn.reconcilerLabels" -}}
+app.kubernetes.io/name: cairn-reconciler
+app.kubernetes.io/instance: {{ .Release.Name }}
 {{- end }}
 
 {{- /* The name differs from that of the nodes, whose selectors must not match a proxy. */ -}}
@@ -77,17 +104,5 @@ env: {{- include "cairn.access" . | nindent 2 }}
 {{- with .Values.proxy.resources }}
 resources: {{- toYaml . | nindent 2 }}
 {{- end }}
-{{- if .Values.tls.secretName }}
 volumeMounts: {{- include "cairn.mounts" . | nindent 2 }}
-{{- end }}
-{{- end }}
-
-{{- /* The metrics would count a TCP probe as a connection, and with TLS as a failed handshake. */ -}}
-{{- define "cairn.proxyProbe" -}}
-timeoutSeconds: 5
-{{- if .Values.metrics.enabled }}
-httpGet: {path: /metrics, port: metrics}
-{{- else }}
-tcpSocket: {port: redis}
-{{- end }}
 {{- end }}
