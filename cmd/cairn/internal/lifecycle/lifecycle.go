@@ -242,9 +242,6 @@ func (o *Operator) verifyMembers(check func(*view) error) func(context.Context) 
 			if err := check(v); err != nil {
 				return err
 			}
-			if slices.ContainsFunc(v.voters(), func(id string) bool { return v.byID(id) == nil }) {
-				return errors.New("a removed node is still a voter of the Raft group")
-			}
 			if err := v.checkEnoughVoters(); err != nil {
 				announce()
 				return err

@@ -306,6 +306,8 @@ func (v *view) checkEnoughVoters() error {
 func (v *view) checkGroupSettled() error {
 	voters := len(v.voters())
 	switch {
+	case slices.ContainsFunc(v.voters(), func(id string) bool { return v.byID(id) == nil }):
+		return errors.New("a removed node is still a voter of the Raft group")
 	case voters == 0 || len(v.filter((*node).live)) < len(v.nodes):
 	case voters%2 == 0:
 		return fmt.Errorf("the Raft group has %d voters, and has yet to add or remove one", voters)
