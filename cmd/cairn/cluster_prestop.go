@@ -2,8 +2,12 @@ package main
 
 import (
 	"context"
+	"errors"
+	"os"
+	"syscall"
 	"time"
 
+	"github.com/cairndb/cairn/cmd/cairn/internal/admin"
 	"github.com/cairndb/cairn/cmd/cairn/internal/kube"
 )
 
@@ -32,18 +36,39 @@ func (c *clusterPreStopCmd) Run(access *accessFlags) error {
 			}
 			return api.StatefulSet(ctx, name)
 		},
-		Membership: func(ctx context.Context) kube.Membership {
-			switch node := client.Node(ctx, addrs[0]); {
-			case node.Fields()["cluster_slots_assigned"] == "0":
-				return kube.Unjoined
-			case node.Fields()["cluster_excluded"] != "":
-				return kube.Forgotten
-			}
-			return kube.Member
-		},
+		Node:       func(ctx context.Context) kube.Node { return describePod(client.Node(ctx, addrs[0])) },
 		SafeToStop: func(ctx context.Context) error { return client.SafeToStop(ctx, addrs[0]) },
 	}
 	ctx, stop := interruptible()
 	defer stop()
-	return hook.Run(ctx)
+	if err = hook.Run(ctx); errors.Is(err, kube.ErrHung) && apiErr == nil {
+		err = errors.Join(err, abortNode())
+	}
+	return err
+}
+
+// abortNode ends the container's first process, if that is this program. The kubelet would kill it
+// only after the grace period, which is long enough for a drain. That process ignores SIGKILL from
+// inside its container, whereas SIGQUIT makes it print its stacks and exit.
+func abortNode() error {
+	first, err := os.Stat("/proc/1/exe")
+	self, selfErr := os.Stat("/proc/self/exe")
+	if err := errors.Join(err, selfErr); err != nil || !os.SameFile(first, self) {
+		return err
+	}
+	return syscall.Kill(1, syscall.SIGQUIT)
+}
+
+func describePod(state admin.NodeState) kube.Node {
+	fields := state.Fields()
+	node := kube.Node{
+		Unjoined: fields["cluster_slots_assigned"] == "0", Forgotten: fields["cluster_excluded"] != "",
+		Hung: errors.Is(state.Err, admin.ErrNoAnswer),
+	}
+	for _, p := range state.Peers() {
+		if _, ordinal, ok := kube.SplitPodName(p.Hostname); ok && !p.Failing {
+			node.Running = append(node.Running, ordinal)
+		}
+	}
+	return node
 }

@@ -144,6 +144,9 @@ func (a *Client) queryAll(ctx context.Context, addrs []string) []NodeState {
 	return answers
 }
 
+// ErrNoAnswer means that a query has timed out.
+var ErrNoAnswer = errors.New("no answer")
+
 // Node queries the state of one node. A failure is reported in NodeState.Err.
 func (a *Client) Node(ctx context.Context, addr string) NodeState {
 	ctx, cancel := context.WithTimeout(ctx, a.Timeout)
@@ -151,7 +154,7 @@ func (a *Client) Node(ctx context.Context, addr string) NodeState {
 	answer := NodeState{Addr: addr, fields: map[string]string{}, keys: -1}
 	answer.Err = a.query(ctx, &answer)
 	if ctx.Err() != nil && answer.Err != nil {
-		answer.Err = fmt.Errorf("no answer within %v", a.Timeout)
+		answer.Err = fmt.Errorf("%w within %v", ErrNoAnswer, a.Timeout)
 	}
 	return answer
 }

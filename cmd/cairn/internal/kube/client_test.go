@@ -91,4 +91,7 @@ func TestGuardTLS(t *testing.T) {
 	if err != nil || len(got) != 2 || got[0] != "DELETE db-tls-prefer " || !strings.HasPrefix(got[1], "PATCH db-tls-on ") || !strings.Contains(got[1], "tls.migration") {
 		t.Errorf("%q, %v", got, err)
 	}
+	if err := c.GuardTLS(t.Context(), set, "prefer"); err != nil || !strings.Contains(fmt.Sprint(changes()), "PATCH db-tls-off") {
+		t.Errorf("a leftover stage is not blocked: %v", err)
+	}
 }

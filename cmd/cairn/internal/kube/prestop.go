@@ -2,26 +2,29 @@ package kube
 
 import (
 	"context"
+	"errors"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/cairndb/cairn/engine/wake"
 )
 
-// Membership is a node's relation to its cluster.
-type Membership int
-
-// A node that does not respond counts as a Member.
-const (
-	Member    Membership = iota
-	Forgotten            // removed, but not yet erased
-	Unjoined
-)
+// Node is the state of the node in a terminating pod. The zero value is a member of the cluster.
+type Node struct {
+	Unjoined  bool
+	Forgotten bool // removed, but not yet erased
+	Hung      bool
+	// Running lists the ordinals of the members that it does not report as failed.
+	Running []int
+}
 
 const (
 	preStopPoll = 2 * time.Second
 	// eraseWait is how long a forgotten node waits for the reconciler to erase it.
 	eraseWait = 30 * time.Second
+	// hangWait replaces the liveness probe, which the kubelet stops for a terminating pod.
+	hangWait = 3 * time.Minute
 	// turnLength exceeds the time from a successful check until the node has stopped responding.
 	turnLength = 15 * time.Second
 )
@@ -34,39 +37,56 @@ type PreStop struct {
 	// Wait limits the wait for SafeToStop. Only the pod's grace period limits the wait for a drain.
 	Wait        time.Duration
 	StatefulSet func(context.Context) (*StatefulSet, error)
-	Membership  func(context.Context) Membership
+	Node        func(context.Context) Node
 	SafeToStop  func(context.Context) error
 }
+
+// ErrHung means that the node has stopped responding, and may not react to SIGTERM either.
+var ErrHung = errors.New("the node does not respond")
 
 // Run returns when the pod may stop, or with the reason why it should not after Wait.
 func (p *PreStop) Run(ctx context.Context) error {
 	var set *StatefulSet // the last one read; it stays valid while the API is unavailable
 	var held bool
 	var forgotten time.Duration
+	responded := time.Now()
 	for deadline := time.Now().Add(p.Wait); ; {
+		node := p.Node(ctx)
+		if !node.Hung {
+			responded = time.Now()
+		}
 		current, err := p.StatefulSet(ctx)
+		// An uninstallation deletes the permission too. It differs from other causes in that the
+		// pods which are not held stop.
+		gone := hasStatus(err, http.StatusNotFound, http.StatusUnauthorized, http.StatusForbidden)
 		switch {
-		case hasStatus(err, http.StatusNotFound), err == nil && current.Stopped():
+		case gone && held && slices.ContainsFunc(node.Running, set.keeps):
+			err = nil
+		case node.Hung:
+		case gone && held, hasStatus(err, http.StatusNotFound), err == nil && current.Stopped():
 			return nil // all pods are stopping, so waiting cannot help
-		case hasStatus(err, http.StatusUnauthorized, http.StatusForbidden):
-			set, err = nil, nil // an uninstallation also deletes the permission
+		case gone:
+			err = nil
 		case err == nil:
 			set = current
 		case set != nil:
 			err = nil
 		}
-		switch membership := p.Membership(ctx); {
-		case membership == Unjoined:
+		switch {
+		case time.Since(responded) > hangWait:
+			return ErrHung
+		case node.Hung:
+		case node.Unjoined:
 			return wake.Sleep(ctx, preStopPoll) // lets the reconciler see that the node is empty
-		case membership == Forgotten:
+		case node.Forgotten:
 			if forgotten += preStopPoll; forgotten > eraseWait {
 				return nil
 			}
-		case set != nil && p.Ordinal >= min(set.Wanted(), set.Spec.Replicas):
+		case set != nil && !set.keeps(p.Ordinal):
 			held, deadline = true, time.Time{}
 		default:
 			if deadline.IsZero() {
-				deadline = time.Now().Add(p.Wait + p.round(set))
+				deadline = time.Now().Add(p.Wait + round(set))
 			}
 			if held && !p.hasTurn(set) {
 				break
@@ -85,18 +105,12 @@ func (p *PreStop) Run(ctx context.Context) error {
 }
 
 // round returns the time in which each pod has one turn.
-func (p *PreStop) round(set *StatefulSet) time.Duration {
-	if set == nil {
-		return 0
-	}
+func round(set *StatefulSet) time.Duration {
 	return time.Duration(set.Wanted()) * turnLength
 }
 
 // hasTurn keeps the pods of a canceled scale-in from all finding it safe to restart at once.
 func (p *PreStop) hasTurn(set *StatefulSet) bool {
-	if set == nil {
-		return true
-	}
-	elapsed := time.Duration(time.Now().UnixNano())%p.round(set) - time.Duration(p.Ordinal)*turnLength
+	elapsed := time.Duration(time.Now().UnixNano())%round(set) - time.Duration(p.Ordinal)*turnLength
 	return elapsed >= 0 && elapsed < turnLength/3
 }

@@ -21,7 +21,7 @@ func statefulSet(wanted, replicas int) *StatefulSet {
 type world struct {
 	set         *StatefulSet
 	api, unsafe error
-	membership  Membership
+	node        Node
 }
 
 // stopTime returns when a pod stops, in virtual time, if the world changes after an hour.
@@ -39,7 +39,7 @@ func stopTime(t *testing.T, ordinal int, before, after world) (elapsed time.Dura
 		_ = (&PreStop{
 			Ordinal: ordinal, Wait: 5 * time.Minute,
 			StatefulSet: func(context.Context) (*StatefulSet, error) { return now().set, now().api },
-			Membership:  func(context.Context) Membership { return now().membership },
+			Node:        func(context.Context) Node { return now().node },
 			SafeToStop:  func(context.Context) error { return now().unsafe },
 		}).Run(ctx)
 		elapsed = time.Since(start)
@@ -53,18 +53,20 @@ func TestPreStop(t *testing.T) {
 		before, after world
 		minutes       int
 	}{
-		"restart":                {before: world{set: kept}},
-		"unsafe restart":         {before: world{set: kept, unsafe: failure}, minutes: 5},
-		"API unavailable":        {before: world{api: failure}, minutes: 5},
-		"uninstalled":            {before: world{api: &statusError{code: http.StatusNotFound}, unsafe: failure}},
-		"all pods stopped":       {before: world{set: statefulSet(4, 0), unsafe: failure}},
-		"drained":                {world{set: surplus}, world{set: surplus, membership: Unjoined}, 60},
-		"removed but not erased": {world{set: surplus}, world{set: surplus, membership: Forgotten}, 60},
-		"uninstalled meanwhile":  {world{set: surplus}, world{api: &statusError{code: http.StatusForbidden}}, 60},
-		"scale-in canceled":      {world{set: surplus}, world{set: kept}, 60},
-		"API fails meanwhile":    {world{set: surplus}, world{api: failure}, 120},
-		"other pod brought back": {world{set: surplus}, world{set: statefulSet(3, 5)}, 120},
-		"kubectl scale":          {world{set: statefulSet(4, 2)}, world{set: statefulSet(4, 2)}, 120},
+		"restart":                 {before: world{set: kept}},
+		"unsafe restart":          {before: world{set: kept, unsafe: failure}, minutes: 5},
+		"API unavailable":         {before: world{api: failure}, minutes: 5},
+		"uninstalled":             {before: world{api: &statusError{code: http.StatusNotFound}, unsafe: failure}},
+		"all pods stopped":        {before: world{set: statefulSet(4, 0), unsafe: failure}},
+		"drained":                 {world{set: surplus}, world{set: surplus, node: Node{Unjoined: true}}, 60},
+		"removed but not erased":  {world{set: surplus}, world{set: surplus, node: Node{Forgotten: true}}, 60},
+		"uninstalled meanwhile":   {world{set: surplus}, world{api: &statusError{code: http.StatusForbidden}, node: Node{Running: []int{3, 4}}}, 60},
+		"token expires meanwhile": {world{set: surplus}, world{api: &statusError{code: http.StatusUnauthorized}, node: Node{Running: []int{2, 3}}}, 120},
+		"hangs meanwhile":         {world{set: surplus}, world{set: surplus, node: Node{Hung: true}}, 63},
+		"scale-in canceled":       {world{set: surplus}, world{set: kept}, 60},
+		"API fails meanwhile":     {world{set: surplus}, world{api: failure}, 120},
+		"other pod brought back":  {world{set: surplus}, world{set: statefulSet(3, 5)}, 120},
+		"kubectl scale":           {world{set: statefulSet(4, 2)}, world{set: statefulSet(4, 2)}, 120},
 	} {
 		if got := stopTime(t, 3, c.before, c.after); int(got.Minutes()) != c.minutes {
 			t.Errorf("%s: the pod stops after %v, want %d minutes", name, got, c.minutes)

@@ -40,6 +40,9 @@ func (s *StatefulSet) Wanted() int {
 	return s.Spec.Replicas
 }
 
+// keeps reports whether a pod stays in the cluster, and is started again after it has stopped.
+func (s *StatefulSet) keeps(ordinal int) bool { return ordinal < min(s.Wanted(), s.Spec.Replicas) }
+
 // Stopped reports whether an operator has stopped or deleted the whole cluster.
 func (s *StatefulSet) Stopped() bool {
 	return s.Spec.Replicas == 0 || s.Metadata.DeletionTimestamp != ""

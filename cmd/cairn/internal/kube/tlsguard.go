@@ -41,13 +41,17 @@ func (c *Client) GuardTLS(ctx context.Context, s *StatefulSet, stage string) err
 		path, allowed := c.corePath("configmaps", name), slices.Contains(nextTLSStages[stage], other)
 		var current struct{ Data struct{ Blocked string } }
 		err := c.get(ctx, path, &current)
-		switch absent := hasStatus(err, http.StatusNotFound); {
+		absent := hasStatus(err, http.StatusNotFound)
+		// A tool that does not prune leaves the chart's ConfigMaps of earlier stages behind.
+		if err == nil && allowed == (current.Data.Blocked != "") {
+			err = c.do(ctx, http.MethodDelete, path, "", nil, nil)
+			absent = err == nil
+		}
+		switch {
 		case absent && allowed:
 			err = nil
 		case absent: // unlike a POST, an apply can be permitted for specific names
 			err = c.patch(ctx, path, applyPatch, blocker(s, name, tlsAdvice(stage)), nil)
-		case allowed && current.Data.Blocked != "":
-			err = c.do(ctx, http.MethodDelete, path, "", nil, nil)
 		}
 		if err != nil {
 			return fmt.Errorf("failed to update the ConfigMap %s: %w", name, err)

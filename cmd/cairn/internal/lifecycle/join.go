@@ -77,6 +77,7 @@ func (o *Operator) planJoin(ctx context.Context, p *Plan, v *view, n *joiningNod
 	o.stepJoin(p, n, ref)
 }
 
+// stepJoin plans to join a node, which must then have the users of ref unless that is nil.
 func (o *Operator) stepJoin(p *Plan, n *joiningNode, ref *profile) {
 	p.step("join", n.Addr, fmt.Sprintf("Join %s to the cluster", n), func(ctx context.Context) error { return o.join(ctx, n, ref) })
 }

@@ -210,7 +210,7 @@ func usersError(addr string, ref *profile, differ []string) error {
 
 // checkUsers returns an error if a node that has joined does not have the users of ref.
 func (o *Operator) checkUsers(ctx context.Context, addr string, ref *profile) error {
-	if o.Force {
+	if o.Force || ref == nil {
 		return nil
 	}
 	want, err := o.client(o.Access).Call(ctx, ref.Addr, "ACL", "LIST")

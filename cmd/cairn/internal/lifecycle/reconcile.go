@@ -66,7 +66,7 @@ func (o *Operator) Reconcile(ctx context.Context, g Goal) (*Plan, error) {
 	}
 	// Each stage returns nil, nil if it has nothing to do, and relies on the earlier ones.
 	for _, stage := range []func(context.Context) (*Plan, error){
-		r.planLost, r.planStale, r.awaitMembers, r.planAcks, r.planResize, r.awaitReplicas, r.planBalance, r.planSpread,
+		r.planAcks, r.planLost, r.planStale, r.awaitMembers, r.planResize, r.awaitReplicas, r.planBalance, r.planSpread,
 	} {
 		p, err := stage(ctx)
 		if p != nil && len(p.Steps) == 0 {
@@ -210,7 +210,11 @@ func (r *reconciliation) planHeir(ctx context.Context, lost *node, heir *admin.N
 	if err != nil {
 		return nil, err
 	}
-	return r.planReplacement(ctx, newPlan(), r.v, []*node{lost}, added[0])
+	p, err := r.planReplacement(ctx, newPlan(), r.v, []*node{lost}, added[0])
+	if err != nil {
+		return r.planJoinOnly(ctx, err)
+	}
+	return p, nil
 }
 
 // planStale completes the removal of nodes that some or all members have forgotten.
@@ -263,9 +267,10 @@ func (r *reconciliation) partlyForgotten(m *node) bool {
 	if !m.live() || m.Slots > 0 || r.checkManaged(m) != nil {
 		return false
 	}
-	// A node that is joining is not listed everywhere either, and does not list all others.
-	unlisted := slices.ContainsFunc(r.v.nodes, func(other *node) bool { return other.live() && !r.v.inNoShard(other) && !other.lists(m.ID) })
-	return m.fields["cluster_excluded"] == "forgotten" || unlisted && (!r.stays(m) || m.state.Self().Primary != "")
+	if r.stays(m) { // a node that has just returned may not have learned of it yet
+		return m.fields["cluster_excluded"] == "forgotten" || m.state.Self().Primary != "" && !r.v.base.lists(m.ID)
+	}
+	return slices.ContainsFunc(r.v.nodes, func(other *node) bool { return other.live() && !r.v.inNoShard(other) && !other.lists(m.ID) })
 }
 
 // awaitReplicas returns an error unless the cluster has all the redundancy that its nodes can give.

@@ -2,6 +2,7 @@ package lifecycle
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -12,7 +13,7 @@ import (
 	"github.com/cairndb/cairn/engine/keys"
 )
 
-// This file has the stages of Reconcile that change a cluster whose nodes all respond.
+// This file has the stages of Reconcile that change the numbers and places of shards and replicas.
 
 // layoutNodes describes the wanted nodes in order, and then the leaving members.
 func (r *reconciliation) layoutNodes() (nodes []layout.Node) {
@@ -56,7 +57,7 @@ func (r *reconciliation) planResize(ctx context.Context) (*Plan, error) {
 		replica, to := r.v.byID(c.Nodes[0]), r.v.byID(c.Primary)
 		p := r.newPlan("%s is an in-sync replica of %s.", replica, to)
 		r.checkDonor(ctx, p, replica)
-		r.planMove(ctx, p, replica, to)
+		r.planMove(ctx, p, replica, to, r.goal.Replicas)
 		return p.checked()
 	}
 	return nil, nil
@@ -70,32 +71,40 @@ func (r *reconciliation) planDeparture(ctx context.Context, leaving []*node) (*P
 	return p, err
 }
 
-// planAddition gives roles to new nodes. If they cannot have these roles yet, they only join. That
-// makes them ready, so a rolling restart can go on to give the other nodes the same settings.
 func (r *reconciliation) planAddition(ctx context.Context, ids []string, a Addition) (*Plan, error) {
 	for _, id := range ids {
 		a.Nodes = append(a.Nodes, NewNode{findByID(r.wanted, id).Addr, r.Access})
 	}
-	p, rejection := r.Add(ctx, a)
-	if rejection == nil {
-		return p, nil
+	p, err := r.Add(ctx, a)
+	if err != nil {
+		return r.planJoinOnly(ctx, err)
+	}
+	return p, nil
+}
+
+// planJoinOnly joins new nodes that differ too much from the others to have a role. That makes them
+// ready, so that a rolling restart can go on to give the others the same settings. If it would not
+// help, planJoinOnly returns the rejection of the role.
+func (r *reconciliation) planJoinOnly(ctx context.Context, rejection error) (*Plan, error) {
+	if !errors.As(rejection, new(overridableError)) {
+		return nil, rejection
 	}
 	var outside []NewNode
 	for _, n := range r.wanted {
-		if r.v.byID(n.Self().ID) == nil {
+		if n.Err == nil && r.v.byID(n.Self().ID) == nil {
 			outside = append(outside, NewNode{n.Addr, r.Access})
 		}
 	}
 	nodes, err := r.inspectNewNodes(ctx, r.v, outside)
-	ref, refErr := r.reference(ctx, r.v.owners()[0])
+	ref, refErr := r.reference(ctx, r.v.base)
 	if len(outside) == 0 || err != nil || refErr != nil {
 		return nil, rejection
 	}
-	p = r.newPlan("The cluster includes %s, without a role.", list(nodes))
+	p := r.newPlan("The cluster includes %s, without a role.", list(nodes))
 	for _, n := range nodes {
 		r.checkContents(ctx, p, n.profile, ref)
 		r.compareFunctions(p, n.profile, ref, false)
-		r.stepJoin(p, n, ref)
+		r.stepJoin(p, n, nil)
 	}
 	if len(p.problems) > 0 {
 		return nil, rejection
@@ -111,8 +120,8 @@ func (r *reconciliation) checkDonor(ctx context.Context, p *Plan, replica *node)
 }
 
 // planMove plans to move a replica to another shard. That erases its data, so the checks of a
-// removal apply.
-func (r *reconciliation) planMove(ctx context.Context, p *Plan, replica, to *node) {
+// removal apply. The given number of replicas must remain, despite any replica migration.
+func (r *reconciliation) planMove(ctx context.Context, p *Plan, replica, to *node, remaining int) {
 	described, err := r.reference(ctx, replica)
 	if err != nil {
 		p.reject("%w", err)
@@ -132,6 +141,9 @@ func (r *reconciliation) planMove(ctx context.Context, p *Plan, replica, to *nod
 				return nil
 			case n.Primary != replica.Primary:
 				return permanentError{fmt.Errorf("%s has changed its role", n)}
+			}
+			if from := v.holder(n); from != nil && len(v.liveReplicas(from)) <= remaining {
+				return permanentError{fmt.Errorf("the shard of %s can no longer spare %s", from, n)}
 			}
 			return barrier.check(ctx, v, n)
 		})
@@ -157,8 +169,8 @@ func (r *reconciliation) planSpread(ctx context.Context) (*Plan, error) {
 	} else {
 		p = r.newPlan("Fewer members of a shard share a zone or host.")
 		r.checkDonor(ctx, p, nodes[0])
-		r.planMove(ctx, p, nodes[0], r.v.byID(nodes[1].Primary))
-		r.planMove(ctx, p, nodes[1], r.v.byID(nodes[0].Primary))
+		r.planMove(ctx, p, nodes[0], r.v.byID(nodes[1].Primary), r.goal.Replicas-1)
+		r.planMove(ctx, p, nodes[1], r.v.byID(nodes[0].Primary), r.goal.Replicas)
 		p, err = p.checked()
 	}
 	if err != nil {
@@ -192,7 +204,7 @@ func (r *reconciliation) planBalance(ctx context.Context) (*Plan, error) {
 }
 
 // planAcks lowers replication-acks before every shard loses a replica, and raises it once every
-// shard has the wanted replicas in sync. At other times, it keeps a value that an operator has set.
+// shard has the wanted replicas in sync. At other times, it keeps a higher value that can be met.
 func (r *reconciliation) planAcks(context.Context) (*Plan, error) {
 	if r.goal.Acks == nil {
 		return nil, nil
@@ -204,8 +216,12 @@ func (r *reconciliation) planAcks(context.Context) (*Plan, error) {
 		complete = complete && len(slices.DeleteFunc(replicas, func(m *node) bool { return !m.inSync() })) >= r.goal.Replicas
 	}
 	nodes := r.v.filter(func(m *node) bool {
+		if !m.live() {
+			return false
+		}
 		have := admin.Number(m.state.SharedSetting("replication-acks"))
-		return shrinking && have > want && have >= int64(r.goal.Replicas) || complete && have >= 0 && have < want
+		replicas := int64(r.goal.Replicas)
+		return have > replicas || shrinking && have > want && have == replicas || complete && have >= 0 && have < want
 	})
 	if len(nodes) == 0 {
 		return nil, nil

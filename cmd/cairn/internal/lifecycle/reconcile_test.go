@@ -205,6 +205,12 @@ func TestReconcileJoinsNodesThatDiffer(t *testing.T) {
 		f.do(nodes[0], "ACL", "SETUSER", "new")
 		f.converge(g)
 		f.follows(nodes[2], nodes[0])
+
+		loseDisk(nodes[2])
+		f.do(nodes[2], "ACL", "SETUSER", "newer")
+		if p, err := f.attempt(reconcile(g), time.Minute); err != nil || len(p.Steps) != 1 {
+			t.Fatalf("a node that differs and has lost its disk: %v\n%v", err, p)
+		}
 	})
 }
 
@@ -228,5 +234,35 @@ func TestReconcileSeparatesHosts(t *testing.T) {
 		f.follows(nodes[3], nodes[0])
 		f.follows(nodes[2], nodes[1])
 		f.checkKeys()
+	})
+}
+
+// TestReconcileLowersAcksFirst covers a scale-in in which a leaving replica is already lost.
+func TestReconcileLowersAcksFirst(t *testing.T) {
+	sim.Run(t, func(t *testing.T, s *sim.Sim) {
+		nodes := s.StartNodes(3, "--cluster-node-timeout", "3000", "--replication-acks", "1")
+		f, g := create(t, s, nodes, 2), goal(1, 1, nodes[:2]...)
+		f.converge(goal(1, 2, nodes...))
+		nodes[2].Kill()
+		g.Acks = new(0)
+		if actions := f.converge(g); !strings.HasPrefix(actions, "configure") {
+			t.Errorf("the actions are %s", actions)
+		}
+	})
+}
+
+func TestReconcileRechecksTheDonor(t *testing.T) {
+	sim.Run(t, func(t *testing.T, s *sim.Sim) {
+		nodes := s.StartNodes(4, "--cluster-allow-replica-migration", "no")
+		f, g := create(t, s, nodes, 1), goal(2, 1, nodes...)
+		f.converge(g)
+		f.do(nodes[3], "CLUSTER", "REPLICATE", f.do(nodes[0], "CLUSTER", "MYID").Text)
+		_, err := f.attempt(func(ctx context.Context, o *Operator) (*Plan, error) {
+			defer nodes[3].Kill()
+			return reconcile(g)(ctx, o)
+		}, time.Minute)
+		if err == nil || !strings.Contains(err.Error(), "can no longer spare") {
+			t.Errorf("the last replica of a shard is moved: %v", err)
+		}
 	})
 }

@@ -117,16 +117,12 @@ func (o *Operator) placeOf(ctx context.Context, s *survey, m *node) *admin.NodeS
 	return nil
 }
 
-// FailedHostnames returns the hostnames of the members that the cluster reports as failed.
-func (o *Operator) FailedHostnames(ctx context.Context, g Goal) (names []string, err error) {
+// Members returns the members of the cluster behind a goal's nodes, even if it has no quorum. It
+// returns none if no cluster is found.
+func (o *Operator) Members(ctx context.Context, g Goal) []admin.Peer {
 	s, err := o.surveyNodes(ctx, g)
 	if err != nil || s.seed == nil {
-		return nil, err
+		return nil
 	}
-	for _, p := range s.seed.Peers() {
-		if p.Failing {
-			names = append(names, p.Hostname)
-		}
-	}
-	return names, nil
+	return s.seed.Peers()
 }

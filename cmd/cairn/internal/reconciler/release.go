@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync/atomic"
 
+	"github.com/cairndb/cairn/cmd/cairn/internal/admin"
 	"github.com/cairndb/cairn/cmd/cairn/internal/kube"
 	"github.com/cairndb/cairn/cmd/cairn/internal/lifecycle"
 )
@@ -56,6 +57,21 @@ func (r *Reconciler) managed(goal lifecycle.Goal) lifecycle.Goal {
 	return goal
 }
 
+// neededPods returns the size of the StatefulSet with which every member has a pod. A surplus pod
+// that still runs is held by its preStop hook. One that is empty would block a rolling update.
+func (r *Reconciler) neededPods(set *kube.StatefulSet, members []admin.Peer) int {
+	pods := set.Wanted()
+	if len(members) == 0 {
+		return max(pods, set.Spec.Replicas)
+	}
+	for _, m := range members {
+		if ordinal := r.ordinal(m.Hostname); m.Failing || ordinal < set.Spec.Replicas {
+			pods = max(pods, ordinal+1)
+		}
+	}
+	return pods
+}
+
 // maintainRelease updates the Kubernetes objects, and describes what it has changed.
 func (r *Reconciler) maintainRelease(ctx context.Context) (result string, err error) {
 	release, reached := r.Release, r.reached.Load()
@@ -66,12 +82,7 @@ func (r *Reconciler) maintainRelease(ctx context.Context) (result string, err er
 	}
 	pods := set.Wanted()
 	if !reached {
-		// A failure to inspect the cluster is reported by the round that plans.
-		failed, _ := release.Observer.FailedHostnames(ctx, r.managed(r.Goal))
-		pods = max(pods, set.Spec.Replicas)
-		for _, hostname := range failed {
-			pods = max(pods, r.ordinal(hostname)+1)
-		}
+		pods = r.neededPods(set, release.Observer.Members(ctx, r.managed(r.Goal)))
 	}
 	if pods != set.Spec.Replicas {
 		result = fmt.Sprintf("The StatefulSet has %d pods instead of %d.", pods, set.Spec.Replicas)
