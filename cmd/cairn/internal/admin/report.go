@@ -228,6 +228,7 @@ func assess(answers []NodeState) *Report {
 	a.checkRollbacks()
 	a.checkBackups()
 	a.checkCertificates()
+	a.checkSecretFiles()
 	a.checkViews()
 	a.checkNodes()
 	a.checkUnserved()

@@ -30,11 +30,12 @@ type node struct {
 	callers int
 	watched bool // watchNodes has contacted it
 
-	turn      chan struct{} // guards the following fields
-	control   *wire.Conn
-	loginErr  error
-	lastLogin time.Duration
-	confirmed time.Duration // when verifyLink last used control
+	turn         chan struct{} // guards the following fields
+	control      *wire.Conn
+	loginErr     error
+	lastLogin    time.Duration
+	lastPassword string        // the newest one at lastLogin
+	confirmed    time.Duration // when verifyLink last used control
 }
 
 // nodeLocked returns the node at addr. The caller must hold c.mu.
@@ -149,8 +150,9 @@ func (n *node) call(ctx context.Context, access wire.Access, fn func(*wire.Conn)
 // login repeats a failed login rarely, because the node would also throttle the clients' logins.
 func (n *node) login(access wire.Access) error {
 	const retryInterval = 10 * time.Second
-	if !wire.IsReply(n.loginErr, "WRONGPASS") || clock()-n.lastLogin > retryInterval {
-		n.loginErr, n.lastLogin = access.Login(n.control), clock()
+	password := ownPasswords(access)[0]
+	if !wire.IsReply(n.loginErr, "WRONGPASS") || password != n.lastPassword || clock()-n.lastLogin > retryInterval {
+		n.loginErr, n.lastLogin, n.lastPassword = access.Login(n.control), clock(), password
 	}
 	return n.loginErr
 }

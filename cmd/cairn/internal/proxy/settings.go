@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -100,6 +101,15 @@ func (s *session) greet(l *link) (open bool, refusal string, err error) {
 
 func (s *session) replaySettings(l *link) error {
 	requests := slices.DeleteFunc([][][]byte{s.auth, s.db}, func(args [][]byte) bool { return args == nil })
+	if s.passwordAge(s.auth) >= 0 { // it may take several attempts, so it cannot be pipelined
+		var rejection replyError
+		if err := s.repeatSetting(l, s.auth); errors.As(err, &rejection) {
+			return s.denyOn(l, string(rejection))
+		} else if err != nil {
+			return err
+		}
+		requests = requests[1:]
+	}
 	if s.resp3 {
 		requests = append(requests, words("HELLO", "3"))
 	}
@@ -117,8 +127,7 @@ func (s *session) replaySettings(l *link) error {
 			return err
 		}
 		if text != "" && i < required {
-			s.denied = replyError(fmt.Sprintf("%s (on node %s)", text, l.addr))
-			return s.denied
+			return s.denyOn(l, text)
 		}
 	}
 	s.login, l.loggedIn = loggedIn, true
@@ -151,15 +160,11 @@ func (s *session) changeSetting(r *route, args [][]byte) error {
 	if err := s.reserveSetting(args); err != nil {
 		return s.deny(err)
 	}
-	o := &op{args: args, slot: anyNode}
-	v, err := s.fetch(o)
+	v, l, err := s.checkSetting(args)
 	if err != nil {
-		return s.deny(err)
+		return err
 	}
-	if v.isError() {
-		return v.err()
-	}
-	if err := s.adopt(r, args, o.link); err != nil {
+	if err := s.adopt(r, args, l); err != nil {
 		return err
 	}
 	if r.Name == "hello" {
@@ -175,6 +180,10 @@ func (s *session) changeSetting(r *route, args [][]byte) error {
 func (s *session) deny(err error) error {
 	s.denied = err
 	return err
+}
+
+func (s *session) denyOn(l *link, rejection string) error {
+	return s.deny(replyError(fmt.Sprintf("%s (on node %s)", rejection, l.addr)))
 }
 
 func (s *session) reserveSetting(args [][]byte) error {
@@ -195,7 +204,7 @@ func (s *session) reserveSetting(args [][]byte) error {
 func (s *session) adopt(r *route, args [][]byte, applied *link) error {
 	s.record(r.Name, command.CopyArgs(args))
 	for _, l := range slices.Clone(s.links) {
-		if l != applied && (l.node.silentSince.Load() != 0 || !l.succeeds(args)) {
+		if l != applied && (l.node.silentSince.Load() != 0 || s.repeatSetting(l, args) != nil) {
 			s.drop(l)
 			continue
 		}

@@ -155,7 +155,7 @@ func (c *cluster) watchAccount(ctx context.Context) {
 		if err == nil {
 			_ = conn.Close()
 		} else if wire.IsReply(err, "WRONGPASS") {
-			c.o.Logger.Warn("the proxy's password is invalid; restart the proxy with the new one, or it may miss a failover", "err", err)
+			c.o.Logger.Warn("the proxy's password is invalid, so it may miss a failover; update its --password-file, or restart the proxy with the new one", "err", err)
 		}
 	}
 }
