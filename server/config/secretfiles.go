@@ -1,7 +1,7 @@
 package config
 
 import (
-	"errors"
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -63,11 +63,11 @@ func (c *Config) openSecrets() error {
 func (c *Config) HasSecretFiles() bool { return len(c.secretFiles) > 0 }
 
 // ReloadSecrets reads the secret files, notifies watchers as Set does, and returns the directives
-// that changed. A directive whose file is unusable keeps its value.
+// that changed. A directive whose file is unusable keeps its value; err is the first such failure.
 func (c *Config) ReloadSecrets() (changed []string, err error) {
 	for _, f := range c.secretFiles {
 		if applied, cause := c.reload(f); cause != nil {
-			err = errors.Join(err, fmt.Errorf("%s%s: %w", f.d.Name, fileSuffix, cause))
+			err = cmp.Or(err, fmt.Errorf("%s%s: %w", f.d.Name, fileSuffix, cause))
 		} else if applied {
 			changed = append(changed, f.d.Name)
 		}
