@@ -104,7 +104,7 @@ func erasureRejection(reason policy.Reason) error {
 	case policy.Corrupt, policy.Unwritable:
 		text = "may have the only intact copy of its shard's data, because its master's storage is unhealthy: " +
 			string(reason) + ". Promote this replica with CLUSTER FAILOVER"
-	case policy.LastReplica, policy.LastZone:
+	case policy.LastReplica, policy.LastZone, policy.LastHost:
 		return reason
 	}
 	return topology.Reject("Nothing was changed: this replica %s, or discard the data with CLUSTER RESET HARD", text)

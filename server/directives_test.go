@@ -22,6 +22,21 @@ func TestAvailabilityZone(t *testing.T) {
 	}
 }
 
+func TestHostLabel(t *testing.T) {
+	t.Parallel()
+	c := start(t, setup{}).dial()
+	longest := strings.Repeat("h", 253)
+	expect(t, c, "CONFIG SET cluster-host-label "+longest, "+OK")
+	for _, bad := range []string{longest + "h", "a b", "a,b", "a\r\nb"} {
+		if _, err := c.Must("CONFIG", "SET", "cluster-host-label", bad); err == nil || !strings.Contains(err.Error(), "at most 253 printable") {
+			t.Errorf("%q: got error %v", bad, err)
+		}
+	}
+	if info, err := c.Must("INFO", "server"); !strings.Contains(info.Text, "\r\nhost_label:"+longest+"\r\n") {
+		t.Errorf("got %q and error %v", info.Text, err)
+	}
+}
+
 func TestClientsCannotForgeInfoFields(t *testing.T) {
 	t.Parallel()
 	c := start(t, setup{}).dial()

@@ -84,19 +84,29 @@ func chooseVoters(nodes []Node, current []slotmap.NodeID) (ids []slotmap.NodeID)
 }
 
 // voterCount returns the greatest odd number of voters that the nodes allow. The exception is three
-// zones of which two have a single node: three voters survive the loss of any zone, but five do not.
+// zones or hosts of which two have a single node: three voters survive the loss of any, but five do
+// not.
 func voterCount(nodes []Node) int {
 	count := max(0, min(MaxVoters, len(nodes)-(len(nodes)+1)%2))
-	zones, placed := make(map[string]int), 0
+	zones, hosts := make(map[string]int), make(map[string]int)
 	for _, n := range nodes {
-		if zones[n.Zone]++; zones[n.Zone] < majority(count) {
-			placed++
-		}
+		zones[n.Zone]++
+		hosts[n.Host]++
 	}
-	if placed < count && len(zones) >= fewVoters && zones[""] == 0 {
+	if needsFewVoters(zones, count) || needsFewVoters(hosts, count) {
 		return fewVoters
 	}
 	return count
+}
+
+// needsFewVoters reports whether a failure domain would have a majority of count voters, but not of
+// fewVoters.
+func needsFewVoters(nodesPerDomain map[string]int, count int) bool {
+	placed := 0
+	for _, nodes := range nodesPerDomain {
+		placed += min(nodes, majority(count)-1)
+	}
+	return placed < count && len(nodesPerDomain) >= fewVoters && nodesPerDomain[""] == 0
 }
 
 // exchangeOne makes the exchange that reduces the overlap most, if any does. An exchange briefly

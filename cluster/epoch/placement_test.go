@@ -11,19 +11,20 @@ import (
 )
 
 // TestVotersConverge starts from arbitrary voters in random clusters, whose roles keep changing.
-// The changes must end, and with three or more zones no zone may hold a majority.
+// The changes must end, and with three or more zones or hosts, none may hold a majority.
 func TestVotersConverge(t *testing.T) {
 	t.Parallel()
 	rng := rand.New(rand.NewPCG(1, 2))
 	for range 2000 {
-		v, zones := &View{}, map[string]int{}
+		v, zones, hosts := &View{}, map[string]int{}, map[string]int{}
 		var voters []slotmap.NodeID
 		for i := range 1 + rng.IntN(12) {
 			n := Node{
 				ID: slotmap.NodeID(fmt.Sprint(i)), Zone: fmt.Sprint(rng.IntN(1 + rng.IntN(4))),
-				Host: fmt.Sprint(rng.IntN(5)), Shard: ShardID(fmt.Sprint(rng.IntN(4))), Alive: true,
+				Host: fmt.Sprint(rng.IntN(1 + rng.IntN(3))), Shard: ShardID(fmt.Sprint(rng.IntN(4))), Alive: true,
 			}
-			v.Nodes, zones[n.Zone] = append(v.Nodes, n), 0
+			n.Host += " in " + n.Zone
+			v.Nodes, zones[n.Zone], hosts[n.Host] = append(v.Nodes, n), 0, 0
 			if i == 0 || len(voters) < MaxVoters && rng.IntN(2) == 0 {
 				voters = append(voters, n.ID)
 			}
@@ -44,7 +45,10 @@ func TestVotersConverge(t *testing.T) {
 			}
 		}
 		for _, id := range voters {
-			zone := v.node(id).Zone
+			zone, host := v.node(id).Zone, v.node(id).Host
+			if hosts[host]++; len(hosts) >= 3 && hosts[host] >= majority(len(voters)) {
+				t.Fatalf("wrong voters %v: host %s has a majority in %+v", voters, host, v.Nodes)
+			}
 			if zones[zone]++; len(zones) >= 3 && zones[zone] >= majority(len(voters)) {
 				t.Fatalf("wrong voters %v: zone %s has a majority in %+v", voters, zone, v.Nodes)
 			}

@@ -15,7 +15,7 @@ type Node struct {
 	ID slotmap.NodeID
 	// Zone is the node's availability-zone, or empty.
 	Zone string
-	// Host is the node's IP address.
+	// Host is the node's cluster-host-label, or else its IP address.
 	Host  string
 	Shard ShardID
 	// Primary is set if the node claims to be a primary.

@@ -21,7 +21,7 @@ type clusterCreateCmd struct {
 func (clusterCreateCmd) Help() string {
 	return `The nodes must be running with cluster-enabled yes, be empty, and know no other node. The first nodes become primaries, spread
 across hosts, and each replica is assigned to a primary on another host if possible. If every node has an availability-zone, shards are spread
-across zones instead.
+across zones first. A node's host is its cluster-host-label, or else its IP address.
 
 Any number of shards is allowed. Three nodes with --replicas 2 form one highly available database that survives the loss of a node, even for
 clients that are not cluster-aware (see cluster-sentinel-name).

@@ -45,10 +45,11 @@ var (
 	unwilling  = trait{"Unwilling", 2, func(m *Member, l int) { m.Unwilling = l > 0 }}
 	priority   = trait{"Priority", 3, func(m *Member, l int) { m.Priority = uint64(1 + l) }}
 	zone       = trait{"Zone", 4, func(m *Member, l int) { m.Zone = [...]string{"", "x", "y", "z"}[l] }}
+	host       = trait{"Host", 4, func(m *Member, l int) { m.Host = [...]string{"", "x", "y", "z"}[l] }}
 
 	allTraits = []trait{
 		down, silent, leaving, noData, unlinked, behind, ahead, diverged, lagging, unclean, term, offset,
-		storage, nearlyFull, repairing, differs, noFailover, unwilling, priority, zone,
+		storage, nearlyFull, repairing, differs, noFailover, unwilling, priority, zone, host,
 	}
 )
 

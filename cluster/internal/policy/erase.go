@@ -12,7 +12,7 @@ const (
 	// and then waits until the remaining members have synced their logs.
 	Removal
 	// Migration is a replica's automatic move to another shard. No operator has asked for it, so
-	// the shard must still survive the loss of its primary, or of a zone.
+	// the shard must still survive the loss of its primary, a zone or a host.
 	Migration
 	// Retirement is the automatic move of a whole shard, whose primary has no slots or keys left.
 	Retirement
@@ -25,6 +25,7 @@ const (
 	IsPrimary   Reason = "it is the primary"
 	LastReplica Reason = "no other replica could be promoted"
 	LastZone    Reason = "the other copies are all in one availability zone"
+	LastHost    Reason = "the other copies are all on one host"
 )
 
 // MayErase reports whether the copy of the member with an ID, which must exist, may be erased. Each
@@ -95,12 +96,22 @@ func migrationRefusal(staying []Member, m *Member) Reason {
 	if !slices.ContainsFunc(current, func(o Member) bool { return !o.Primary && (!o.NoFailover || m.NoFailover) }) {
 		return LastReplica
 	}
-	zones := map[string]bool{}
-	for _, o := range current {
-		zones[o.Zone] = true
-	}
-	if delete(zones, ""); m.Zone != "" && !zones[m.Zone] && len(zones) < 2 {
+	switch {
+	case confines(current, m, func(o *Member) string { return o.Zone }):
 		return LastZone
+	case confines(current, m, func(o *Member) string { return o.Host }):
+		return LastHost
 	}
 	return ""
+}
+
+// confines reports whether m's departure takes a failure domain from its shard, and leaves fewer
+// than two. The empty domain is unknown, and does not count.
+func confines(staying []Member, m *Member, domainOf func(*Member) string) bool {
+	domains := map[string]bool{}
+	for i := range staying {
+		domains[domainOf(&staying[i])] = true
+	}
+	delete(domains, "")
+	return domainOf(m) != "" && !domains[domainOf(m)] && len(domains) < 2
 }

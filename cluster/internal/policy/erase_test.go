@@ -41,7 +41,9 @@ func TestMayEraseProperties(t *testing.T) {
 	}
 }
 
-func losesRedundancy(r Refusal) bool { return r.Reason == LastReplica || r.Reason == LastZone }
+func losesRedundancy(r Refusal) bool {
+	return r.Reason == LastReplica || r.Reason == LastZone || r.Reason == LastHost
+}
 
 func allFlawless(shard []Member) bool {
 	return !slices.ContainsFunc(shard, func(m Member) bool { return m != flawless(m.ID) })
@@ -75,12 +77,20 @@ func checkErasure(shard []Member, m *Member, e Erasure, erased bool) string {
 
 func TestMigrationKeepsRedundancy(t *testing.T) {
 	t.Parallel()
-	decision{
+	migrationAcross(zone, replicaFlaws...).run(t, "zones")
+	migrationAcross(host, down).run(t, "hosts")
+}
+
+var replicaFlaws = []trait{down, leaving, silent, noData, unlinked, behind, repairing, storage, differs}
+
+func migrationAcross(domain trait, flaws ...trait) decision {
+	return decision{
+		fixed:   reads{"a": {zone, host}, "p": {zone, host}, "b": append([]trait{zone, host}, replicaFlaws...)},
 		subject: "a",
 		reads: reads{
-			"a": {noFailover, zone.first(2)},
-			"p": {down, leaving, zone.first(3)},
-			"b": {down, leaving, silent, noData, unlinked, behind, repairing, storage, differs, noFailover, zone},
+			"a": {noFailover, domain.first(2)},
+			"p": {down, leaving, domain.first(3)},
+			"b": append([]trait{noFailover, domain}, flaws...),
 		},
 		decide: func(shard []Member, m *Member) (bool, string) {
 			switch _, refusals := MayErase(shard, m.ID, Migration); {
@@ -91,16 +101,19 @@ func TestMigrationKeepsRedundancy(t *testing.T) {
 			}
 			return false, ""
 		},
-	}.run(t, "replica")
+	}
 }
 
 func checkMigrated(primary, left, stays *Member) string {
 	if stays == nil {
 		return "the last replica leaves"
 	}
-	apart := func(a, b *Member) bool { return a.Zone != b.Zone && a.Zone != "" && b.Zone != "" }
+	apart := func(a, b *Member) bool {
+		x, y := a.Zone+a.Host, b.Zone+b.Host // only one kind of domain is set
+		return x != y && x != "" && y != ""
+	}
 	if (apart(left, primary) || apart(left, stays)) && !apart(primary, stays) {
-		return "the shard no longer survives the loss of a zone"
+		return "the shard no longer survives the loss of a zone or host"
 	}
 	before, _ := Successor([]Member{*primary, *left}, Planned)
 	if after, _ := Successor([]Member{*primary, *stays}, Planned); before != "" && after == "" || stays.Behind {

@@ -53,6 +53,8 @@ type Member struct {
 	Priority uint64
 	// Zone is availability-zone, or empty.
 	Zone string
+	// Host is cluster-host-label or else the IP address. It is empty if unknown.
+	Host string
 }
 
 // DefaultPriority is assumed for a member that does not report its priority.

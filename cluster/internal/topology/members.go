@@ -18,7 +18,8 @@ func (t *Table) Members(s *epoch.Shard) []policy.Member {
 		if p := t.peers[id]; p != nil {
 			m.NoData = p.Lost || !m.Primary && p.Unsynced
 			m.Unlinked = !m.Primary && (p.Unlinked || p.Primary != s.Primary)
-			m.Storage, m.NoFailover, m.Zone = policy.Storage(p.Storage.known()), p.NoFailover, p.Zone
+			m.Storage, m.NoFailover = policy.Storage(p.Storage.known()), p.NoFailover
+			m.Zone, m.Host = p.Zone, p.machine()
 		}
 	}
 	return members

@@ -85,13 +85,15 @@ func (t *Table) accept(r *Record, now int64) bool {
 		t.peers[r.ID] = p
 	} else if p.Version >= r.Version {
 		completed := p.Version == r.Version && p.complete(r)
-		return p.mergeStorage(r) || completed
+		relabeled := p.mergeHostLabel(r)
+		return p.mergeStorage(r) || completed || relabeled
 	}
 	was := p.Record
 	p.Record = *r
 	if was.Nonce == r.Nonce && was.Version != 0 { // same process, so same release
 		p.Ballots, p.MaxFormat = r.Ballots || was.Ballots, max(r.MaxFormat, was.MaxFormat)
 		p.mergeStorage(&was)
+		p.mergeHostLabel(&was)
 		if !r.Reported {
 			p.Tracks = was.Tracks
 		}
@@ -115,6 +117,16 @@ func (p *peer) complete(r *Record) bool {
 		p.Tracking, missing = r.Tracking, true
 	}
 	return missing
+}
+
+// mergeHostLabel adopts the label in another record of the same process if it is more recent, and
+// reports whether it was.
+func (r *Record) mergeHostLabel(other *Record) bool {
+	if r.Nonce != other.Nonce || r.HostLabelChanges >= other.HostLabelChanges {
+		return false
+	}
+	r.HostLabel, r.HostLabelChanges = other.HostLabel, other.HostLabelChanges
+	return true
 }
 
 // acceptOwn handles a copy of this node's own record. A newer copy dates from before a restart, so

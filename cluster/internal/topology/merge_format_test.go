@@ -55,3 +55,34 @@ func TestMaxFormatSurvivesRestart(t *testing.T) {
 		}
 	}
 }
+
+func TestHostLabelSurvivesOldRelays(t *testing.T) {
+	t.Parallel()
+	tab := New(Record{ID: digitID("a"), Shard: digitID("1")}, Settings{NodeTimeout: short}, 0)
+	const ip = "10.0.0.2"
+	for _, step := range []struct {
+		name                    string
+		version, nonce, changes uint64
+		label, want             string
+	}{
+		{"relayed first", 1, 1, 0, "", ip},
+		{"then received directly", 1, 1, 1, "x", "x"},
+		{"a later version is relayed", 2, 1, 0, "", "x"},
+		{"removed", 3, 1, 2, "", ip},
+		{"a peer has retained the old label", 4, 1, 1, "x", ip},
+		{"restarted on another host", 5, 2, 1, "y", "y"},
+		{"a record of the previous process", 3, 1, 2, "", "y"},
+		{"downgraded", 6, 3, 0, "", ip},
+	} {
+		r := Record{ID: digitID("b"), IP: ip, BusPort: 1, Version: step.version, Nonce: step.nonce, HostLabel: step.label, HostLabelChanges: step.changes}
+		b := AppendRecord(nil, &r)
+		if step.changes == 0 {
+			b = b[:len(b)-len(appendHostLabel(nil, &r))]
+		}
+		r, err := DecodeRecord(b)
+		tab.mergeRecords([]Record{r}, 0)
+		if got := tab.GroupView(0).Nodes[1].Host; err != nil || got != step.want {
+			t.Errorf("%s: got %q and error %v, want %q", step.name, got, err, step.want)
+		}
+	}
+}

@@ -1,16 +1,19 @@
 package topology
 
 import (
+	"cmp"
+	"slices"
+
 	"github.com/cairndb/cairn/cluster/epoch"
 	"github.com/cairndb/cairn/cluster/internal/policy"
 	"github.com/cairndb/cairn/cluster/slotmap"
 )
 
 // A primary that has slots but no live replica is orphaned: if it fails, its slots become
-// unavailable. After a delay, a replica of the primary with the most replicas migrates to it (Redis
-// Cluster spec, "Replica migration"; cluster-allow-replica-migration). All replicas make the same
-// decision, and only the one with the smallest ID submits the request. The Raft group grants it
-// only if neither shard has changed since, so exactly one replica moves.
+// unavailable. After a delay, a spare replica of another primary migrates to it (Redis Cluster spec,
+// "Replica migration"; cluster-allow-replica-migration). All replicas choose the same one, and only
+// that one submits the request. The Raft group grants it only if neither shard has changed since, so
+// exactly one replica moves.
 
 // orphanDelay is how long, in milliseconds, a primary must have been orphaned (Redis
 // CLUSTER_SLAVE_MIGRATION_DELAY).
@@ -51,32 +54,49 @@ func (t *Table) Adopt(now int64) *Adoption {
 	if to == nil || from == nil || from.Primary == t.self || !t.up.ok || !t.set.ReplicaMigration || t.desiredPrimary != "" {
 		return nil
 	}
-	// The primary must keep enough replicas for the migration barrier and for replication-acks.
-	if keep := max(t.set.MigrationBarrier, t.set.ReplicationAcks, 1); len(t.linkedReplicas(from)) <= keep {
-		return nil
-	}
-	if t.donor() != t.self {
+	if t.donor(t.peers[to.Primary]) != t.self {
 		return nil
 	}
 	return &Adoption{from, to}
 }
 
-// donor returns the replica that should migrate: of those that their shards can spare, the one with
-// the smallest ID in the shards with the most linked replicas.
-func (t *Table) donor() (donor slotmap.NodeID) {
-	maxReplicas := 0
+// donor returns the replica that should migrate to a primary, or "". Of those that their shards can
+// spare, it prefers one in another zone, then on another host, then from a shard with the most linked
+// replicas, then with the smallest ID.
+func (t *Table) donor(primary *peer) slotmap.NodeID {
+	type spare struct {
+		id               slotmap.NodeID
+		shared, replicas int
+	}
+	var spares []spare
 	for _, s := range t.grants.Shards {
 		linked, members := t.linkedReplicas(s), t.Members(s)
+		if len(linked) <= max(t.set.MigrationBarrier, t.set.ReplicationAcks, 1) {
+			continue
+		}
 		for _, id := range linked {
-			if len(linked) < maxReplicas || len(linked) == maxReplicas && id > donor {
-				break
-			}
 			if ok, _ := policy.MayErase(members, string(id), policy.Migration); ok {
-				maxReplicas, donor = len(linked), id
+				spares = append(spares, spare{id, sharedDomains(t.peers[id], primary), len(linked)})
 			}
 		}
 	}
-	return donor
+	if len(spares) == 0 {
+		return ""
+	}
+	return slices.MinFunc(spares, func(a, b spare) int {
+		return cmp.Or(cmp.Compare(a.shared, b.shared), cmp.Compare(b.replicas, a.replicas), cmp.Compare(a.id, b.id))
+	}).id
+}
+
+// sharedDomains counts the failure domains, zone and host, that two nodes have in common.
+func sharedDomains(a, b *peer) (count int) {
+	if a.Zone == b.Zone {
+		count++
+	}
+	if a.machine() == b.machine() {
+		count++
+	}
+	return count
 }
 
 func (t *Table) alive(id slotmap.NodeID) bool {

@@ -17,6 +17,7 @@ import (
 //	cluster a=(1,2) b=(3) c= …   primaries and their replicas; resets all but the orphan timers
 //	silent 3 b                   toggle these nodes between failed and responsive
 //	corrupt 3 b                  set the nodes whose storage is corrupt
+//	hosts x=(a,1) | zones x=(b)  set the nodes' host labels or zones
 //	barrier 2 | acks 2 | forbid  settings for all nodes
 //	tick 5000
 func TestAdoption(t *testing.T) {
@@ -28,12 +29,13 @@ func TestAdoption(t *testing.T) {
 }
 
 type adoptionScript struct {
-	set      Settings
-	founders []epoch.Founder
-	nodes    []slotmap.NodeID
-	silent   []slotmap.NodeID
-	corrupt  []slotmap.NodeID
-	orphans  map[slotmap.NodeID]map[epoch.ShardID]int64
+	set          Settings
+	founders     []epoch.Founder
+	nodes        []slotmap.NodeID
+	silent       []slotmap.NodeID
+	corrupt      []slotmap.NodeID
+	hosts, zones map[slotmap.NodeID]string
+	orphans      map[slotmap.NodeID]map[epoch.ShardID]int64
 }
 
 func (w *adoptionScript) run(t *testing.T, d *datadriven.TestData) string {
@@ -50,6 +52,10 @@ func (w *adoptionScript) run(t *testing.T, d *datadriven.TestData) string {
 		for _, arg := range d.CmdArgs {
 			w.corrupt = append(w.corrupt, digitID(arg.Key))
 		}
+	case "hosts":
+		w.hosts = domainsByNode(d)
+	case "zones":
+		w.zones = domainsByNode(d)
 	case "barrier":
 		w.set.MigrationBarrier = number(t, d.CmdArgs[0].Key)
 	case "acks":
@@ -106,6 +112,9 @@ func (w *adoptionScript) tick(t *testing.T, now int64) string {
 		for _, id := range w.corrupt {
 			tab.peers[id].Storage = StorageCorrupt
 		}
+		for id, p := range tab.peers {
+			p.HostLabel, p.Zone = w.hosts[id], w.zones[id]
+		}
 		tab.Learn(g, now)
 		tab.SetLink(false, false)
 		tab.up.ok, tab.orphans = true, w.orphans[self]
@@ -118,4 +127,14 @@ func (w *adoptionScript) tick(t *testing.T, now int64) string {
 		return "no replica moves"
 	}
 	return out
+}
+
+func domainsByNode(d *datadriven.TestData) map[slotmap.NodeID]string {
+	domains := map[slotmap.NodeID]string{}
+	for _, arg := range d.CmdArgs {
+		for _, id := range digitIDs(arg.Vals) {
+			domains[id] = arg.Key
+		}
+	}
+	return domains
 }

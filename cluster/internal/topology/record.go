@@ -1,6 +1,7 @@
 package topology
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"math"
@@ -70,7 +71,14 @@ type Record struct {
 	Storage        Storage
 	StorageChanges uint64
 	Tracking
+	// HostLabel is cluster-host-label, or empty. HostLabelChanges counts its changes in this process,
+	// which distinguishes a label that was removed from one that an older release has dropped.
+	HostLabel        string
+	HostLabelChanges uint64
 }
+
+// machine identifies the host that the node runs on.
+func (r *Record) machine() string { return cmp.Or(r.HostLabel, r.IP) }
 
 // BusAddr returns the node's bus address.
 func (r *Record) BusAddr() string { return net.JoinHostPort(r.IP, strconv.Itoa(r.BusPort)) }
@@ -131,6 +139,7 @@ const (
 //	        primary(20) offset(uvarint) group(20) generation(uvarint) flags(1) tlsport(uvarint)
 //	        joined(uvarint) zone(string) maxformat(1) storage(1) storagechanges(uvarint)
 //	        tracking(1) minoffset(uvarint) minlogepoch(uvarint)
+//	        hostlabel(string) hostlabelchanges(uvarint)
 //	string: length(uvarint) bytes
 func AppendState(b []byte, s *State) []byte {
 	b = append(b, stateFormat)
@@ -195,7 +204,12 @@ func AppendRecord(b []byte, r *Record) []byte {
 	b = appendString(b, r.Zone)
 	b = append(b, r.MaxFormat, byte(r.Storage))
 	b = binary.AppendUvarint(b, r.StorageChanges)
-	return appendTracking(b, r.Tracking)
+	b = appendTracking(b, r.Tracking)
+	return appendHostLabel(b, r)
+}
+
+func appendHostLabel(b []byte, r *Record) []byte {
+	return binary.AppendUvarint(appendString(b, r.HostLabel), r.HostLabelChanges)
 }
 
 func appendTracking(b []byte, t Tracking) []byte {
@@ -273,6 +287,14 @@ func (d *decoder) name() string {
 	return string(b)
 }
 
+// validName returns s, or "" if peers would reject a record that contains it.
+func validName(s string) string {
+	if len(s) > maxName || !printable([]byte(s)) {
+		return ""
+	}
+	return s
+}
+
 func printable(b []byte) bool {
 	return !slices.ContainsFunc(b, func(c byte) bool { return c <= ' ' || c >= 0x7f || c == ',' || c == '@' })
 }
@@ -323,6 +345,9 @@ func (d *decoder) record() (r Record) {
 		flags := d.Byte()
 		r.Tracking = Tracking{Reported: flags&flagReported != 0, Tracks: flags&flagTracks != 0, Final: flags&flagFinal != 0}
 		r.MinOffset, r.MinLogEpoch = d.Uvarint(), d.Uvarint()
+	}
+	if d.Len() > 0 {
+		r.HostLabel, r.HostLabelChanges = d.name(), d.Uvarint()
 	}
 	return r
 }

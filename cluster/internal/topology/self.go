@@ -85,8 +85,10 @@ func (t *Table) Configure(set Settings, l Listeners) {
 		me.Tracking = Tracking{Reported: true, Tracks: tracks}
 		t.syncMinOffset()
 	}
-	if me.Zone = set.Zone; len(me.Zone) > maxName || !printable([]byte(me.Zone)) {
-		me.Zone = "" // peers would reject the whole record
+	me.Zone, me.HostLabel = validName(set.Zone), validName(set.HostLabel)
+	if me.HostLabel != before.HostLabel {
+		me.HostLabelChanges++
+		t.touch()
 	}
 	if me.IP != before.IP || me.Hostname != before.Hostname || me.Port != before.Port || me.BusPort != before.BusPort ||
 		me.TLSPort != before.TLSPort || me.NoFailover != before.NoFailover || me.Zone != before.Zone || me.Tracking != before.Tracking {

@@ -34,8 +34,9 @@ type Settings struct {
 	AnnounceIP, AnnounceHostname  string
 	AnnouncePort, AnnounceBusPort int
 	AnnounceTLSPort               int
-	// Zone is availability-zone. It is announced only if it is valid as a name in a record.
-	Zone string
+	// Zone is availability-zone, and HostLabel is cluster-host-label. Each is announced only if it
+	// is valid as a name in a record.
+	Zone, HostLabel string
 	// Seeds is cluster-seeds, each a bus host:port. DNSServer is cluster-dns-server; if empty, the
 	// system resolver is used.
 	Seeds     []string

@@ -257,7 +257,7 @@ func (t *Table) GroupView(now int64) *epoch.View {
 		p := t.peers[id]
 		dead := p.failed || p.connRefused || p.suspected && !agreed
 		n := epoch.Node{
-			ID: id, Zone: p.Zone, Host: p.IP, Shard: t.shardID(p), Primary: t.PrimaryOf(id) == "", Alive: !dead || id == t.self,
+			ID: id, Zone: p.Zone, Host: p.machine(), Shard: t.shardID(p), Primary: t.PrimaryOf(id) == "", Alive: !dead || id == t.self,
 			Cluster: p.Group, Generation: p.Generation, Granted: p.Granted,
 		}
 		// These faults make the leader replace a primary. A grant travels faster than gossip, so a

@@ -25,7 +25,7 @@ func TestStorageSurvivesOldRelays(t *testing.T) {
 		r := Record{ID: digitID("b"), BusPort: 1, Version: step.version, Nonce: step.nonce, Storage: step.sent, StorageChanges: step.changes}
 		b := AppendRecord(nil, &r)
 		if step.changes == 0 {
-			b = b[:len(b)-2-len(appendTracking(nil, Tracking{}))]
+			b = b[:len(b)-2-len(appendTracking(nil, Tracking{}))-len(appendHostLabel(nil, &r))]
 		}
 		r, err := DecodeRecord(b)
 		tab.mergeRecords([]Record{r}, 0)

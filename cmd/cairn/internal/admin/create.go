@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -31,10 +32,11 @@ type Creation struct {
 // newNode is a node of the cluster being created.
 type newNode struct {
 	addr string
-	host string // the IP address at which it responds
+	ip   string // the address at which it responds
 	port string
 	bus  string // empty for port + 10000
 	id   string
+	host string // its cluster-host-label, or else ip
 	zone string // its availability-zone, if any
 	// primary is the node to replicate, or nil if this node is to be a primary.
 	primary *newNode
@@ -45,13 +47,13 @@ type newNode struct {
 	keys   bool
 	hidden bool // see HasOnlyHiddenKeys
 	self   NodeEntry
-	fields map[string]string // of CLUSTER INFO and INFO replication
+	fields map[string]string // of CLUSTER INFO, INFO replication and INFO server
 }
 
 // refresh queries the node's state, using only commands that work before slots and replicas exist.
 func (f *newNode) refresh(ctx context.Context, a *Client) {
 	f.err = a.Session(ctx, f.addr, func(conn *wire.Conn) error {
-		f.host, f.port, _ = net.SplitHostPort(conn.RemoteAddr().String())
+		f.ip, f.port, _ = net.SplitHostPort(conn.RemoteAddr().String())
 		var texts []string
 		for _, command := range [][]string{{"CLUSTER", "NODES"}, {"CLUSTER", "INFO"}, {"INFO", "replication"}, ContentsCommand(), {"INFO", "server"}} {
 			v, err := conn.Must(command...)
@@ -63,9 +65,11 @@ func (f *newNode) refresh(ctx context.Context, a *Client) {
 		answer := NodeState{nodes: parseNodes(texts[0], f.addr), fields: map[string]string{}}
 		answer.add(texts[1])
 		answer.add(texts[2])
+		answer.add(texts[4])
 		f.self, f.fields, f.keys = answer.Self(), answer.fields, strings.Contains(texts[3], ":keys=")
 		f.hidden = HasOnlyHiddenKeys(texts[3])
-		f.id, f.bus, f.zone = f.self.ID, f.self.bus, wire.Fields(texts[4])["availability_zone"]
+		f.id, f.bus = f.self.ID, f.self.bus
+		f.zone, f.host = answer.Zone(), cmp.Or(answer.hostLabel(), f.ip)
 		f.others = nil
 		for _, n := range answer.nodes {
 			if n.ID != f.id {
@@ -146,67 +150,12 @@ func (f *newNode) check(nodes []*newNode) error {
 
 // reachable checks that the nodes can reach each other at the given addresses.
 func reachable(nodes []*newNode) error {
-	local := func(f *newNode) bool { return net.ParseIP(f.host).IsLoopback() }
+	local := func(f *newNode) bool { return net.ParseIP(f.ip).IsLoopback() }
 	here := slices.IndexFunc(nodes, local)
 	if here < 0 || !slices.ContainsFunc(nodes, func(f *newNode) bool { return !local(f) }) {
 		return nil
 	}
 	return fmt.Errorf("%s: nodes on other machines cannot reach this address: use an address that they can reach", nodes[here].addr)
-}
-
-// assignRoles picks the primaries from the first nodes of each host, and assigns the other nodes to
-// them round-robin. Zones take precedence over hosts.
-func assignRoles(nodes []*newNode, primaries int) *Creation {
-	if inZones(nodes) {
-		return assignRolesByZone(nodes, primaries)
-	}
-	nodesPerHost := make(map[string]int)
-	left := slices.Clone(nodes)
-	c := &Creation{primaries: primaries}
-	for range primaries {
-		i := 0
-		for j, f := range left {
-			if nodesPerHost[f.host] < nodesPerHost[left[i].host] {
-				i = j
-			}
-		}
-		nodesPerHost[left[i].host]++
-		c.nodes = append(c.nodes, left[i])
-		left = slices.Delete(left, i, i+1)
-	}
-	for i, f := range left {
-		f.primary = c.nodes[i%primaries]
-		c.nodes = append(c.nodes, f)
-	}
-	c.spread()
-	return c
-}
-
-// spread swaps replicas between shards, where possible, so that no replica shares a host with
-// another member of its shard.
-func (c *Creation) spread() {
-	replicas := c.nodes[c.primaries:]
-	for _, r := range replicas {
-		if c.sharing(r.primary, r.host) < 2 {
-			continue
-		}
-		for _, other := range replicas {
-			if other.primary != r.primary && c.sharing(r.primary, other.host) == 0 && c.sharing(other.primary, r.host) == 0 {
-				r.primary, other.primary = other.primary, r.primary
-				break
-			}
-		}
-	}
-}
-
-// sharing counts the members of a primary's shard that are on host.
-func (c *Creation) sharing(primary *newNode, host string) (n int) {
-	for _, f := range c.shard(primary) {
-		if f.host == host {
-			n++
-		}
-	}
-	return n
 }
 
 func (c *Creation) slots(i int) (first, last int) {
@@ -257,7 +206,7 @@ func (c *Creation) warnings() (all []string) {
 		all = append(all, fmt.Sprintf("all nodes of %s are on one host, and would be lost with it", human.Count(single, "shard", "shards")))
 	}
 	for host, n := range hosts {
-		if n > len(c.nodes)/2 {
+		if n > len(c.nodes)/2 && len(hosts) == 2 { // with more hosts, none gets a majority of the voters
 			all = append(all, "a majority of the nodes is on "+host+": the cluster is unavailable if that host fails")
 		}
 	}
@@ -362,7 +311,7 @@ func (c *Creation) each(do func(i int, f *newNode) error) error {
 // meet introduces a node to the first node, and thereby to all nodes that the first one knows.
 func (c *Creation) meet(ctx context.Context, a *Client, f *newNode) error {
 	first := c.nodes[0]
-	command := []string{"CLUSTER", "MEET", first.host, first.port}
+	command := []string{"CLUSTER", "MEET", first.ip, first.port}
 	if first.bus != "" {
 		command = append(command, first.bus)
 	}

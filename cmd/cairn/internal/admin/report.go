@@ -39,7 +39,9 @@ type Report struct {
 	// ID identifies the cluster once it has a Raft group.
 	ID string `json:"cluster_id,omitempty"`
 	// Zones is set if a node that responds has an availability-zone.
-	Zones []zoneReport `json:"zones,omitempty"`
+	Zones []domainReport `json:"zones,omitempty"`
+	// Hosts is set if the nodes that respond are on several hosts, or one has a cluster-host-label.
+	Hosts []domainReport `json:"hosts,omitempty"`
 	// BackupLagMS is the largest backup lag of any shard. Lost shards are not included, so only a
 	// listing of the backup storage shows which points in time can be restored.
 	BackupLagMS *int64             `json:"backup_lag_ms,omitempty"`
@@ -221,7 +223,7 @@ func assess(answers []NodeState) *Report {
 	a.checkGroup()
 	a.checkSlots()
 	a.checkShards()
-	a.checkZones()
+	a.checkDomains()
 	a.checkStorage()
 	a.checkStrayKeys()
 	a.checkQuarantine()

@@ -38,7 +38,8 @@ func (r *Report) String() string {
 		fmt.Fprintf(&b, "Group     leader %s, term %d, epoch %d\n", leader, g.Term, g.Epoch)
 		fmt.Fprintf(&b, "          %d of %s reachable: %s\n", len(g.Answering), human.Count(g.Voters, "voter", "voters"), strings.Join(g.Answering, " "))
 	}
-	r.writeZones(&b)
+	writeDomains(&b, "Zones", r.Zones)
+	writeDomains(&b, "Hosts", r.Hosts)
 	if lag := r.BackupLagMS; lag != nil {
 		fmt.Fprintf(&b, "Backup    all shards are backed up as of %v ago\n", ageOf(*lag))
 	}

@@ -46,7 +46,7 @@ func (d *Daemon) openCluster() error {
 	d.onClose(func() { d.recordCloseErr(c.Close()) })
 	conf.OnChange([]string{"cluster-node-timeout", "cluster-require-full-coverage", "cluster-allow-reads-when-down", "cluster-allow-cross-slot",
 		"cluster-announce-ip", "cluster-announce-hostname", "cluster-seeds", "cluster-dns-server", "cluster-announce-port", "cluster-announce-bus-port",
-		"cluster-announce-tls-port", "availability-zone", "tls-replication",
+		"cluster-announce-tls-port", "availability-zone", "cluster-host-label", "tls-replication",
 		"cluster-preferred-endpoint-type", "cluster-replica-no-failover", "cluster-replica-validity-factor",
 		"replica-priority", "repl-ping-replica-period", "replication-acks", "replication-acks-timeout", "appendfsync",
 		"cluster-allow-replica-migration", "cluster-migration-barrier"}, func() error { return c.Configure(clusterSettings(conf)) })
@@ -87,6 +87,7 @@ func clusterSettings(conf *config.Config) cluster.Settings {
 		AnnouncePort:        conf.ClusterAnnouncePort(),
 		AnnounceBusPort:     conf.ClusterAnnounceBusPort(),
 		Zone:                conf.AvailabilityZone(),
+		HostLabel:           conf.ClusterHostLabel(),
 		AnnounceTLSPort:     conf.ClusterAnnounceTLSPort(),
 		Seeds:               conf.ClusterSeeds(),
 		DNSServer:           conf.ClusterDNSServer(),

@@ -69,10 +69,10 @@ func (o *Operator) addReplicas(ctx context.Context, p *Plan, v *view, nodes []*j
 			return fmt.Errorf("%s cannot be a replica of itself", m)
 		}
 	}
-	planned := map[string]int{}
+	chosen := choosePrimaries(v, nodes)
 	var results []string
 	for _, n := range nodes {
-		primary := cmp.Or(named, v.leastReplicatedPrimary(planned, nil))
+		primary := cmp.Or(named, chosen[n])
 		if !n.unassigned(v) {
 			current, err := v.primaryOf(n.id())
 			if err != nil {
@@ -87,7 +87,6 @@ func (o *Operator) addReplicas(ctx context.Context, p *Plan, v *view, nodes []*j
 		if err != nil {
 			return err
 		}
-		planned[primary.ID]++
 		if n.member == primary {
 			results = append(results, fmt.Sprintf("%s is the primary of its shard.", n))
 			continue
@@ -119,7 +118,7 @@ func (o *Operator) addShards(ctx context.Context, p *Plan, v *view, nodes []*joi
 	if err != nil {
 		return err
 	}
-	ref, err := o.reference(ctx, v.leastReplicatedPrimary(nil, nil))
+	ref, err := o.reference(ctx, v.leastReplicatedPrimary(nil))
 	if err != nil {
 		return err
 	}

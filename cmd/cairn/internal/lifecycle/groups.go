@@ -3,10 +3,10 @@ package lifecycle
 import (
 	"cmp"
 	"fmt"
-	"net"
 	"slices"
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/human"
+	"github.com/cairndb/cairn/cmd/cairn/internal/placement"
 )
 
 // group is a shard that consists of nodes to add.
@@ -15,25 +15,24 @@ type group struct {
 	replicas []*joiningNode
 }
 
-// sharing counts the group's members that are in the same zone as n or, without zones, on its host.
-func (g *group) sharing(n *joiningNode) (count int) {
-	domain := func(n *joiningNode) string {
-		host, _, _ := net.SplitHostPort(n.Addr)
-		return cmp.Or(n.info("availability_zone"), host)
+// shardMember is a member of a planned shard. Its Node is nil unless it is one of the nodes to add.
+type shardMember = placement.Member[*joiningNode]
+
+func (n *joiningNode) shardMember(v *view) shardMember {
+	return shardMember{Node: n, Zone: n.info("availability_zone"), Host: n.state.Host(), Fixed: !n.unassigned(v)}
+}
+
+func (g *group) shardMembers(v *view) []shardMember {
+	members := []shardMember{g.primary.shardMember(v)}
+	for _, r := range g.replicas {
+		members = append(members, r.shardMember(v))
 	}
-	for _, m := range append([]*joiningNode{g.primary}, g.replicas...) {
-		if domain(m) == domain(n) {
-			count++
-		}
-	}
-	return count
+	return members
 }
 
 // groupIntoShards groups the nodes into shards with the given number of replicas. Nodes keep the
 // roles that they have. Nodes without a role first complete the existing shards, and then form new
-// ones in the order given. For each replica, divide picks the first node that shares a zone (or,
-// without zones, a host) with the fewest of the shard's members, and then improves the result with
-// spread.
+// ones in the order given, except where another order spreads them better across zones and hosts.
 func groupIntoShards(v *view, nodes []*joiningNode, replicas int) (groups []*group, err error) {
 	var free []*joiningNode
 	for _, n := range nodes {
@@ -55,7 +54,10 @@ func groupIntoShards(v *view, nodes []*joiningNode, replicas int) (groups []*gro
 	}
 	fill := func(g *group, size int) {
 		for len(g.replicas) < size && len(free) > 0 {
-			n := slices.MinFunc(free, func(a, b *joiningNode) int { return g.sharing(a) - g.sharing(b) })
+			members := g.shardMembers(v)
+			n := slices.MinFunc(free, func(a, b *joiningNode) int {
+				return cmp.Compare(a.shardMember(v).Overlap(members...), b.shardMember(v).Overlap(members...))
+			})
 			g.replicas, free = append(g.replicas, n), slices.DeleteFunc(free, func(f *joiningNode) bool { return f == n })
 		}
 	}
@@ -75,33 +77,55 @@ func groupIntoShards(v *view, nodes []*joiningNode, replicas int) (groups []*gro
 	return groups, nil
 }
 
-// spread exchanges new replicas between groups for as long as that leaves fewer pairs of members in
-// the same zone. Without it, the last groups would get whichever nodes remain.
+// spread exchanges new nodes between groups. Without it, the last groups would get whichever nodes
+// remain.
 func spread(v *view, groups []*group) {
-	for improved := true; improved; {
-		improved = false
-		for i, g := range groups {
-			for _, h := range groups[:i] {
-				improved = g.exchange(v, h) || improved
-			}
+	shards := make([][]shardMember, len(groups))
+	for i, g := range groups {
+		shards[i] = g.shardMembers(v)
+	}
+	placement.Spread(shards)
+	for i, g := range groups {
+		g.primary = shards[i][0].Node
+		for j, m := range shards[i][1:] {
+			g.replicas[j] = m.Node
 		}
 	}
 }
 
-// exchange swaps one new replica of g for one of h, and reports whether any such swap helps.
-func (g *group) exchange(v *view, h *group) bool {
-	for i, a := range g.replicas {
-		for j, b := range h.replicas {
-			if !a.unassigned(v) || !b.unassigned(v) {
-				continue
-			}
-			before := g.sharing(a) + h.sharing(b)
-			g.replicas[i], h.replicas[j] = b, a
-			if g.sharing(b)+h.sharing(a) < before {
-				return true
-			}
-			g.replicas[i], h.replicas[j] = a, b
+// choosePrimaries assigns each node without a role to one of the shards with the fewest live
+// replicas, such that members share zones and hosts as rarely as possible.
+func choosePrimaries(v *view, nodes []*joiningNode) map[*joiningNode]*node {
+	owners := v.filter(func(n *node) bool { return n.Slots > 0 && n.live() })
+	if len(owners) == 0 {
+		return nil
+	}
+	shards := make([][]shardMember, len(owners))
+	for i, primary := range owners {
+		for _, n := range append([]*node{primary}, v.liveReplicas(primary)...) {
+			shards[i] = append(shards[i], shardMember{Zone: n.state.Zone(), Host: n.state.Host(), Fixed: true})
 		}
 	}
-	return false
+	for _, n := range nodes {
+		if !n.unassigned(v) {
+			continue
+		}
+		m, best := n.shardMember(v), 0
+		for i, s := range shards {
+			if cmp.Or(cmp.Compare(len(s), len(shards[best])), cmp.Compare(m.Overlap(s...), m.Overlap(shards[best]...))) < 0 {
+				best = i
+			}
+		}
+		shards[best] = append(shards[best], m)
+	}
+	placement.Spread(shards)
+	primaries := map[*joiningNode]*node{}
+	for i, members := range shards {
+		for _, m := range members {
+			if !m.Fixed {
+				primaries[m.Node] = owners[i]
+			}
+		}
+	}
+	return primaries
 }

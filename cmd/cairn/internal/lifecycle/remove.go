@@ -346,7 +346,7 @@ func (o *Operator) release(ctx context.Context, v *view, n *node, leaving []*nod
 		if !n.live() && r.state.KeyCount() != 0 && v.holder(r) == nil && !o.Force {
 			return permanentError{fmt.Errorf("%s may have the only copy of the keys of its lost primary %s: to erase them, pass --force", r, n)}
 		}
-		stays := v.leastReplicatedPrimary(nil, v.filter(func(m *node) bool { return m.among(leaving) }))
+		stays := v.leastReplicatedPrimary(v.filter(func(m *node) bool { return m.among(leaving) }))
 		if stays == nil {
 			return fmt.Errorf("no shard can take %s, a replica of %s", r, n)
 		}

@@ -69,7 +69,7 @@ func (o *Operator) planReplacement(ctx context.Context, p *Plan, v *view, old []
 func (o *Operator) planSuccession(ctx context.Context, p *Plan, v *view, old *node, n *joiningNode) error {
 	primary := v.byID(v.shardOf(old))
 	if primary == nil || primary.Slots == 0 && !primary.live() { // its shard is gone
-		if primary = v.leastReplicatedPrimary(nil, nil); !n.unassigned(v) {
+		if primary = choosePrimaries(v, []*joiningNode{n})[n]; !n.unassigned(v) {
 			primary = v.byID(v.shardOf(n.member))
 		}
 	}

@@ -255,13 +255,13 @@ func (v *view) liveReplicas(primary *node) []*node {
 }
 
 // leastReplicatedPrimary returns the live primary with slots that has the fewest live replicas, or
-// nil. planned counts further replicas by the primary's ID.
-func (v *view) leastReplicatedPrimary(planned map[string]int, except []*node) *node {
+// nil.
+func (v *view) leastReplicatedPrimary(except []*node) *node {
 	owners := v.filter(func(n *node) bool { return n.Slots > 0 && n.live() && !slices.Contains(except, n) })
 	if len(owners) == 0 {
 		return nil
 	}
-	count := func(n *node) int { return len(v.liveReplicas(n)) + planned[n.ID] }
+	count := func(n *node) int { return len(v.liveReplicas(n)) }
 	return slices.MinFunc(owners, func(a, b *node) int { return count(a) - count(b) })
 }
 
