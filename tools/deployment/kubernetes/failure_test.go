@@ -37,9 +37,7 @@ func TestLoseEachHost(t *testing.T) {
 		if len(pods) == 0 {
 			t.Fatalf("no pod runs on %s", host)
 		}
-		for _, p := range pods {
-			p.PowerOff()
-		}
+		powerOff(pods)
 		w.check("loss of " + host)
 		for _, p := range pods {
 			p.PowerOn(r.ns.NewIP())
@@ -49,21 +47,10 @@ func TestLoseEachHost(t *testing.T) {
 	}
 }
 
-// rotateAddresses restarts all pods at once, each at the address of the pod n positions further.
-func rotateAddresses(pods []*kube.Pod, n int) {
-	var ips []netip.Addr
-	for _, p := range pods {
-		ips = append(ips, p.IP())
-		p.PowerOff()
-	}
-	for i, p := range pods {
-		p.PowerOn(ips[(i+n)%len(ips)])
-	}
-}
-
 func TestSwapAddresses(t *testing.T) {
 	r, w := deploy(t, shape{1, 2})
-	rotateAddresses(r.nodes(), 1)
+	ips := powerOff(r.nodes())
+	powerOn(r.nodes(), append(ips[1:], ips[0]))
 	r.awaitShape(shape{1, 2})
 	w.check("address swap")
 }
@@ -71,18 +58,36 @@ func TestSwapAddresses(t *testing.T) {
 // The releases share their password and bus secret, so only the cluster ID distinguishes them.
 func TestSwapAddressesBetweenReleases(t *testing.T) {
 	ns, s := newNamespace(t), shape{2, 0}
-	var writers []*writer
-	var nodes []*kube.Pod
-	for _, name := range []string{"blue", "green"} {
+	start := func(name string) *writer {
 		r := newRelease(t, ns, name)
 		r.install(s, "proxy.enabled=true", "proxy.replicas=1")
 		r.useProxy()
-		writers, nodes = append(writers, r.startWriter()), append(nodes, r.nodes()...)
+		return r.startWriter()
 	}
-	rotateAddresses(nodes, len(nodes)/2)
-	for _, w := range writers {
+	resume := func(w *writer, ips []netip.Addr) {
+		powerOn(w.r.nodes(), ips)
 		w.r.awaitShape(s)
 		w.check("address swap, through the proxy of " + w.r.name)
 		w.readBack(newRelease(t, ns, w.r.name)) // bypasses the proxy
+	}
+	blue, green := start("blue"), start("green")
+	blueIPs, greenIPs := powerOff(blue.r.nodes()), powerOff(green.r.nodes())
+	// Until its own nodes return, the green proxy finds a healthy cluster at all their addresses.
+	resume(blue, greenIPs)
+	resume(green, blueIPs)
+}
+
+// powerOff returns the addresses that the pods had.
+func powerOff(pods []*kube.Pod) (ips []netip.Addr) {
+	for _, p := range pods {
+		ips = append(ips, p.IP())
+		p.PowerOff()
+	}
+	return ips
+}
+
+func powerOn(pods []*kube.Pod, ips []netip.Addr) {
+	for i, p := range pods {
+		p.PowerOn(ips[i])
 	}
 }

@@ -18,7 +18,7 @@ func TestRestoreIntoNewRelease(t *testing.T) {
 	identity, err := age.GenerateX25519Identity()
 	must(t, err)
 	ns.SetSecret("s3", map[string]string{"AWS_ACCESS_KEY_ID": minio.AccessKey, "AWS_SECRET_ACCESS_KEY": minio.SecretKey})
-	ns.SetSecret("identity", map[string]string{"backup.key": identity.String()})
+	ns.SetSecret("identity", map[string]string{"identity": identity.String()})
 
 	source := newRelease(t, ns, "source")
 	source.install(shape{3, 0}, "backup.url="+url, "backup.credentials=s3", "backup.recipients="+identity.Recipient().String())
