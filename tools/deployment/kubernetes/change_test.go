@@ -5,6 +5,7 @@ package kubernetes
 import (
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/cairndb/cairn/server/wire"
 )
@@ -58,7 +59,8 @@ func TestChangeBusSecret(t *testing.T) {
 	setBusSecret("first-bus-secret")
 	r.install(shape{1, 2}, "existingSecret=credentials", "password=", "busSecret=")
 	w := r.startWriter()
-	// The restart begins before the change has reached all pods.
+	// The restart begins before the change has reached the running pods.
+	r.ns.DelaySecrets(time.Minute)
 	setBusSecret("second-bus-secret")
 	r.restart()
 	w.checkOnline("restart with the new bus secret")

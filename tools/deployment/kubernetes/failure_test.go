@@ -16,17 +16,20 @@ import (
 func TestLoseVolume(t *testing.T) {
 	s := shape{1, 2}
 	r, w := deploy(t, s)
-	lose := func(p *kube.Pod) {
-		p.PowerOff()
-		r.ns.Must("kubectl", "delete", "--wait=false", "persistentvolumeclaim", "data-"+p.Name)
-		r.ns.Must("kubectl", "delete", "--force", "pod", p.Name)
-		until(t, "the pod is gone", p.Gone)
-		r.awaitShape(s)
-	}
-	lose(r.nodeWithRole("slave"))
+	r.loseVolume(r.nodeWithRole("slave"))
+	r.awaitShape(s)
 	w.checkOnline("loss of a replica's volume")
-	lose(r.nodeWithRole("master"))
+	r.loseVolume(r.nodeWithRole("master"))
+	r.awaitShape(s)
 	w.check("loss of the primary's volume")
+}
+
+func (r *release) loseVolume(p *kube.Pod) {
+	r.t.Helper()
+	p.PowerOff()
+	r.ns.Must("kubectl", "delete", "--wait=false", "persistentvolumeclaim", "data-"+p.Name)
+	r.ns.Must("kubectl", "delete", "--force", "pod", p.Name)
+	until(r.t, "the pod is gone", p.Gone)
 }
 
 func TestLoseEachHost(t *testing.T) {

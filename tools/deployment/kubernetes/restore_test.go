@@ -33,10 +33,13 @@ func TestRestoreIntoNewRelease(t *testing.T) {
 	restored.install(shape{2, 1}, "restore.url="+url, "restore.at=final", "restore.credentials=s3", "restore.identity=identity")
 	ns.Logf("restore: read back %d writes", w.readBack(restored))
 
-	// Neither a restart nor a new pod may restore again.
+	// Neither a restart nor an empty volume may restore again.
 	later := restored.startWriter()
 	restored.restart()
-	restored.scale(shape{3, 1})
+	restored.scale(shape{2, 2})
 	later.checkOnline("restart and scale-out after the restore")
+	restored.loseVolume(restored.nodes()[0])
+	restored.awaitShape(shape{2, 2})
+	later.check("loss of a restored volume")
 	w.readBack(restored)
 }

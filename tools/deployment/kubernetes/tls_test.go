@@ -26,7 +26,7 @@ func (r *release) setCertificate(issuer *testnode.Authority, trusted ...*testnod
 	r.ns.SetSecret("tls", map[string]string{"tls.crt": readFile(t, certFile), "tls.key": readFile(t, keyFile), "ca.crt": bundle})
 	pair, err := tls.LoadX509KeyPair(certFile, keyFile)
 	must(t, err)
-	config := &tls.Config{Certificates: []tls.Certificate{pair}, RootCAs: x509.NewCertPool()}
+	config := &tls.Config{ServerName: r.ns.DNSName(r.name), Certificates: []tls.Certificate{pair}, RootCAs: x509.NewCertPool()}
 	config.RootCAs.AppendCertsFromPEM([]byte(bundle))
 	return func(e *wire.Endpoint) { e.TLS = config }
 }

@@ -16,7 +16,9 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
+	"time"
 )
 
 // A Namespace belongs to one test, and runs the pods that are scheduled in it. It enforces the
@@ -30,6 +32,8 @@ type Namespace struct {
 	ctx     context.Context
 	tasks   sync.WaitGroup
 	images  sync.Map // of Image, by reference
+
+	secretsDelayed atomic.Bool
 
 	mu   sync.Mutex
 	pods map[string]*Pod // by UID
@@ -206,6 +210,12 @@ func (n *Namespace) SetSecret(name string, data map[string]string) {
 	if err := n.cluster.api.do(http.MethodPost, n.path()+"/secrets", body, nil); err != nil {
 		n.t.Fatal(err)
 	}
+}
+
+// DelaySecrets keeps changes of Secrets from running pods for the given time.
+func (n *Namespace) DelaySecrets(d time.Duration) {
+	n.secretsDelayed.Store(true)
+	time.AfterFunc(d, func() { n.secretsDelayed.Store(false) })
 }
 
 // ClaimSizes returns the capacity of each PersistentVolumeClaim, by name.

@@ -117,6 +117,9 @@ func (p *Pod) runContainers(b *boot) {
 }
 
 func (p *Pod) syncVolumes() {
+	if p.ns.secretsDelayed.Load() {
+		return
+	}
 	if _, err := p.volumes.sync(); err != nil {
 		p.ns.log.Printf("%s: failed to update volumes: %v", p.Name, err)
 	}
