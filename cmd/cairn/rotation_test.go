@@ -121,6 +121,7 @@ func TestToolsReloadCA(t *testing.T) {
 		if err := errors.Join(setupErr, err, os.Remove(flags.CACert), os.Symlink(second.File, flags.CACert)); err != nil {
 			t.Fatal(err)
 		}
+		a.Pin = nil // the server answers no commands
 		poll.Succeeds(t, 20*time.Second, func() error {
 			conn, err := a.Dial(t.Context(), addr)
 			if err == nil {
