@@ -52,11 +52,12 @@ type archiver struct {
 	attached     int64
 	attachedTerm string
 	// headTerm is the term whose head was written last. small lists its pieces that may be merged.
-	headTerm     string
-	small        []smallPiece
-	holes        []repo.Hole
-	deleteDenied bool // the storage rejects deletions
-	owners       owners
+	headTerm string
+	small    []smallPiece
+	holes    []repo.Hole
+	head     headWriter
+	final    bool // this is the last round before the manager closes
+	owners   owners
 	// corruptSince is when a corrupt record began to block the archiver, or nil.
 	corruptSince atomic.Pointer[time.Time]
 	// lastFollow is when a member that does not archive last checked the archive's progress.
@@ -115,6 +116,7 @@ func (a *archiver) run() {
 		select {
 		case <-a.m.closing:
 			timer.Stop()
+			a.final = true
 			if err := a.round(a.m.ctx); err != nil {
 				a.m.log.Warn("backup: failed to archive the end of the log; it will be archived after the next start", "err", err)
 			}
@@ -173,14 +175,13 @@ func (a *archiver) round(ctx context.Context) error {
 	if !role.LeaseEnd.IsZero() {
 		began, wall = min(began, role.LeaseEnd.UnixMilli()), min(wall, role.LeaseEnd.UnixMilli())
 	}
-	var merged error // reported after the head is written
 	for a.at < end {
 		// Merge after every piece. Otherwise the backlog of a long storage outage would be merged
 		// into a single piece, in memory.
 		if err := a.put(ctx, &role, end, wall); err != nil {
 			return err
 		}
-		merged = errors.Join(merged, a.merge(ctx, false))
+		a.merge(ctx, false)
 	}
 	if err := a.owners.upload(ctx, a.m.b, &role, a.m.now(), a.skew.Load()); err != nil {
 		return err
@@ -197,9 +198,7 @@ func (a *archiver) round(ctx context.Context) error {
 		archived.previous, archived.previousWall = a.found.Terms.Last(), a.found.Wall
 	}
 	a.m.conflicts.notify(archived)
-	if err := errors.Join(merged, a.merge(ctx, false)); err != nil {
-		return err
-	}
+	a.merge(ctx, false)
 	return a.moveHold()
 }
 
@@ -244,9 +243,7 @@ func (a *archiver) put(ctx context.Context, role *Role, end uint64, wall int64) 
 	}
 	term := termAt(a.terms, a.at)
 	if term != a.headTerm {
-		if err := a.merge(ctx, true); err != nil {
-			return err
-		}
+		a.merge(ctx, true)
 		// A term's head must exist before its first piece.
 		if err := a.putHead(ctx, role, a.terms.Before(a.at+1), 0); err != nil {
 			return err
@@ -363,7 +360,7 @@ func (a *archiver) putHead(ctx context.Context, role *Role, terms repo.Terms, wa
 	if wall == 0 {
 		wall = a.wall
 	}
-	head := &repo.Head{
+	head := repo.Head{
 		Line: a.line, Node: role.Node, Position: repo.Position{Terms: terms, Offset: a.at},
 		Wall: wall, Slots: role.Slots, Holes: a.holes, Keep: int64(a.m.o.Settings().Keep / time.Second), Origin: a.m.origin,
 		Verifies: true,
@@ -378,11 +375,12 @@ func (a *archiver) putHead(ctx context.Context, role *Role, terms repo.Terms, wa
 		head.Attached = a.attached
 	}
 	sent := a.m.now()
-	at, err := repo.PutAt(ctx, a.m.b, head)
+	at, err := a.head.put(ctx, a.m.b, head)
 	if err != nil {
 		return err
 	}
 	a.compareClocks(sent, at)
+	a.head.updateFirst(ctx, a.m.b, head, a.final)
 	a.headTerm = term
 	if a.attachedTerm != term {
 		a.attachedTerm, a.attached = term, max(sent+a.skew.Load(), a.wall)

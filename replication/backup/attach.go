@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/cairndb/cairn/engine"
 	wal "github.com/cairndb/cairn/engine/log"
@@ -43,6 +42,7 @@ func (a *archiver) attach(ctx context.Context, store *engine.Store, role *Role) 
 	a.found, a.headTerm, a.holes, a.small = head, "", nil, nil
 	a.corruptSince.Store(nil)
 	if head == nil {
+		a.head = headWriter{}
 		fresh.at = archiveStart(store, maxLeadIn)
 		fresh.since = fresh.at
 	} else {
@@ -113,20 +113,22 @@ func (a *archiver) followHead(ctx context.Context, store *engine.Store, role *Ro
 }
 
 // find returns the newest head of a log's history, and the offset up to which that history is
-// archived. The head is nil if nothing is archived.
+// archived. The head is nil if nothing is archived. Later writes of that head continue from it.
 func (a *archiver) find(ctx context.Context, line string, terms repo.Terms, end uint64) (*repo.Head, uint64, error) {
-	heads := map[string]bool{}
-	prefix := repo.HeadDir(line)
-	err := a.m.b.List(ctx, prefix, "", func(o bucket.Object) error {
-		heads[strings.TrimPrefix(o.Name, prefix)] = true
+	heads := map[string]repo.HeadRef{} // the last object of each term
+	err := a.m.b.List(ctx, repo.HeadDir(line), "", func(o bucket.Object) error {
+		if ref, err := repo.ParseHead(o.Name); err == nil {
+			heads[ref.Term] = ref
+		}
 		return nil
 	})
 	if err != nil {
 		return nil, 0, err
 	}
 	for i := len(terms) - 1; i >= 0; i-- {
-		if heads[terms[i].ID] {
-			head, err := repo.Get[repo.Head](ctx, a.m.b, prefix+terms[i].ID)
+		if last, ok := heads[terms[i].ID]; ok {
+			a.head.resume(last)
+			head, err := repo.GetHead(ctx, a.m.b, last)
 			if errors.Is(err, repo.ErrCorrupt) { // recover the offset from the pieces
 				head, err = &repo.Head{Position: repo.Position{Terms: terms[:i+1], Offset: terms[i].Start}}, nil
 			}

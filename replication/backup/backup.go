@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -67,15 +68,19 @@ func DefaultSettings() Settings {
 
 // Manager backs up a node's store to a bucket.
 type Manager struct {
-	o        Options
-	log      *slog.Logger
-	b        bucket.Bucket
+	o   Options
+	log *slog.Logger
+	b   bucket.Bucket
+	// cleanup is the same bucket for merges, prunes and lock renewals. Its retries end, and its
+	// failures are tracked separately.
+	cleanup  bucket.Bucket
 	sealer   *repo.Sealer
 	pacer    pacer
 	stateDir stateDir
 	// sharesDisk indicates that the bucket is a directory on the same disk as the data.
 	sharesDisk bool
 	archive    archiver
+	merger     merger
 	snapshots  snapshotter
 	jobs       jobs
 	conflicts  conflictWatcher
@@ -90,6 +95,8 @@ type Manager struct {
 	wg                 sync.WaitGroup
 
 	errs errorTracker
+	// unrenewed lists the objects of the last snapshot until their locks have been renewed.
+	unrenewed atomic.Pointer[[]string]
 
 	// identity serializes checks of the bucket's identity. A bucket that another goroutine is still
 	// initializing would appear to have lost its backups.
@@ -119,6 +126,7 @@ func New(o Options) (*Manager, error) {
 	if bucket.ReadOnly(m.b) {
 		return nil, bucket.ErrReadOnly
 	}
+	m.cleanup = bucket.WithRetryTimeout(m.b, cleanupTimeout, func(err error) { m.errs.record(taskCleanupRequest, err) })
 	host, _ := os.Hostname() // informational only
 	dir, _ := filepath.Abs(o.Dir)
 	m.origin = host + ":" + dir
@@ -129,13 +137,17 @@ func New(o Options) (*Manager, error) {
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	m.work, m.cancelWork = context.WithCancel(m.ctx)
 	m.archive.init(m)
+	m.merger.m, m.merger.queue = m, make(chan *mergedPiece, maxPendingMerges)
 	m.snapshots.init(m)
 	m.conflicts.m, m.conflicts.rounds = m, make(chan archivedTerm, 1)
-	for _, run := range []func(){m.archive.run, m.archive.watch, m.snapshots.run, m.conflicts.run, m.runPruner} {
+	for _, run := range []func(){m.archive.run, m.archive.watch, m.merger.run, m.snapshots.run, m.conflicts.run, m.runPruner} {
 		m.wg.Go(run)
 	}
 	return m, nil
 }
+
+// cleanupTimeout is how long a request for cleanup is retried.
+const cleanupTimeout = 30 * time.Second
 
 // Bucket returns the bucket that holds the backups.
 func (m *Manager) Bucket() bucket.Bucket { return m.b }
@@ -157,7 +169,7 @@ func (m *Manager) Close() {
 		m.cancelWork()
 		close(m.closing)
 		timeout := closeTimeout
-		if m.errs.last() != nil {
+		if m.errs.retried() != nil || m.errs.first(taskArchive) != nil {
 			timeout = failingTimeout
 		}
 		timer := time.AfterFunc(timeout, m.cancel)
@@ -226,76 +238,4 @@ func (m *Manager) checkMounted(ctx context.Context, role *Role) error {
 		return nil
 	}
 	return m.identify(ctx, role)
-}
-
-// errorTracker holds the errors that currently prevent backups.
-type errorTracker struct {
-	mu      sync.Mutex
-	failing error            // the storage error being retried
-	tasks   map[string]error // last error of each task
-}
-
-func (t *errorTracker) storage(err error) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.failing = err
-}
-
-// retried returns the storage's error while a request is being retried, and otherwise nil.
-func (t *errorTracker) retried() error {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.failing
-}
-
-// record stores the outcome of a task, and reports whether it differs from the previous one.
-func (t *errorTracker) record(task string, err error) (changed bool) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.tasks == nil {
-		t.tasks = map[string]error{}
-	}
-	old := t.tasks[task]
-	if err == nil {
-		delete(t.tasks, task)
-		return old != nil
-	}
-	t.tasks[task] = err
-	return old == nil || old.Error() != err.Error()
-}
-
-func (t *errorTracker) last() error {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.failing != nil {
-		return t.failing
-	}
-	for _, task := range []string{taskArchive, taskSnapshot, taskLocks, taskPrune} {
-		if err := t.tasks[task]; err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-const (
-	taskArchive   = "failed to archive the log"
-	taskSnapshot  = "failed to take a snapshot"
-	taskPrune     = "failed to prune expired objects"
-	taskOwners    = "failed to save slot ownership changes to disk"
-	taskLocks     = "failed to renew object locks"
-	taskConflicts = "failed to check for conflicting histories"
-)
-
-// recordResult logs and stores the outcome of a task.
-func (m *Manager) recordResult(task string, err error) {
-	if m.ctx.Err() != nil || errors.Is(err, context.Canceled) {
-		return
-	}
-	switch changed := m.errs.record(task, err); {
-	case err != nil && changed:
-		m.log.Warn("backup: "+task, "err", err)
-	case err == nil && changed:
-		m.log.Info("backup: recovered", "after", task)
-	}
 }

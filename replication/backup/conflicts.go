@@ -117,7 +117,7 @@ func (w *conflictWatcher) listOthers(ctx context.Context, t archivedTerm) (finge
 	fmt.Fprint(hash, t.term, known)
 	for _, prefix := range []string{repo.HeadDir(t.line), repo.ResolutionDir(t.line)} {
 		err := w.m.b.List(ctx, prefix, "", func(o bucket.Object) error {
-			if o.Name == prefix+t.term {
+			if strings.HasPrefix(o.Name, prefix+t.term) {
 				return nil
 			}
 			count++

@@ -8,13 +8,14 @@
 //
 // # On a node
 //
-// A Manager backs up an open store. It has three main background tasks, none of which ever blocks a
+// A Manager backs up an open store. It has these background tasks, none of which ever blocks a
 // client:
 //
 //   - The archiver tails the log and uploads new records every few seconds. It retains unarchived
 //     log on disk as long as space permits. Beyond that, the archive gets a hole and a new snapshot
 //     is taken.
 //   - The snapshotter uploads the checkpoint files that the bucket lacks, and then the manifest.
+//   - The merger and the pruner clean up the bucket. The archiver never waits for them.
 //   - The conflict watcher reports when the bucket has a second history of the node's line.
 //
 // # In a cluster
@@ -28,8 +29,8 @@
 //
 // # Invariants
 //
-//  1. Only heads are overwritten, and nodes take no locks in the bucket. An interrupted operation
-//     leaves only unreferenced objects.
+//  1. Only heads are overwritten, each object a bounded number of times, and nodes take no locks in
+//     the bucket. An interrupted operation leaves only unreferenced objects.
 //  2. A manifest is written only after every object that it references has been seen in the
 //     bucket, and the log is archived up to the snapshot's end.
 //  3. Log pieces are uploaded in order, so a piece never exists without its predecessors.

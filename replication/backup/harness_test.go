@@ -200,7 +200,7 @@ func (n *node) archived() {
 	poll.Within(n.t, "the log is fully archived and a snapshot exists", 2*time.Minute, func() bool {
 		s, _ := n.m.archive.state()
 		st := n.m.Status()
-		return s.at >= end && s.wall-s.skew > now && st.State == StateOK && st.LastError == "" && !st.Snapshotting
+		return s.at >= end && s.wall-s.skew > now && st.State == StateOK && st.LastError == "" && !st.Snapshotting && n.m.merger.pending.Load() == 0
 	})
 }
 

@@ -4,10 +4,10 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	wal "github.com/cairndb/cairn/engine/log"
-	"github.com/cairndb/cairn/replication/backup/bucket"
 	"github.com/cairndb/cairn/replication/backup/repo"
 )
 
@@ -24,13 +24,17 @@ type smallPiece struct {
 
 // merge replaces several small pieces with one when they add up to a full piece, are old, or are
 // the last of their term. Many small objects would slow down restores.
-func (a *archiver) merge(ctx context.Context, last bool) error {
+func (a *archiver) merge(ctx context.Context, last bool) {
+	if i := slices.IndexFunc(a.small, func(p smallPiece) bool { return a.head.pins(p.From) }); i > 0 {
+		a.submit(ctx, a.small[:i])
+		a.small = a.small[i:]
+	}
 	if len(a.small) == 0 {
-		return nil
+		return
 	}
 	first, newest := &a.small[0], &a.small[len(a.small)-1]
 	if !last && newest.To-first.From < a.m.o.piece && a.m.o.Now().Sub(first.put) < mergeAfter {
-		return nil
+		return
 	}
 	small := a.small
 	a.small = nil
@@ -40,15 +44,21 @@ func (a *archiver) merge(ctx context.Context, last bool) error {
 	case !last && newest.To-first.From > a.m.o.piece: // the newest piece starts the next batch
 		small, a.small = small[:len(small)-1], small[len(small)-1:]
 	}
-	if len(small) > 1 && !a.deleteDenied {
-		if err := a.replace(ctx, small); err != nil {
-			return err
-		}
-	}
-	return a.moveHold()
+	a.submit(ctx, small)
 }
 
-func (a *archiver) replace(ctx context.Context, small []smallPiece) error {
+// submit passes small pieces to the merger. They remain as they are if it cannot keep up.
+func (a *archiver) submit(ctx context.Context, small []smallPiece) {
+	if len(small) < 2 || !a.m.merger.accepts() {
+		return
+	}
+	if err := a.packMerged(ctx, small); err != nil {
+		a.m.recordResult(taskMerge, err)
+	}
+}
+
+// packMerged builds the merged piece from the local log, and queues it.
+func (a *archiver) packMerged(ctx context.Context, small []smallPiece) error {
 	last := small[len(small)-1]
 	p, err := a.pack(ctx, small[0].From, last.To, last.To)
 	if errors.Is(err, wal.ErrDropped) || errors.Is(err, wal.ErrCorrupt) {
@@ -76,14 +86,6 @@ func (a *archiver) replace(ctx context.Context, small []smallPiece) error {
 	if err != nil {
 		return err
 	}
-	if _, err := a.m.b.Put(ctx, piece.Name(), bytes.NewReader(object), piece.Size); err != nil {
-		return err
-	}
-	err = a.m.b.Delete(ctx, names...)
-	if errors.Is(err, bucket.ErrDenied) {
-		a.deleteDenied = true
-		a.m.log.Info("backup: this node lacks delete permission, so small log pieces remain until `cairn backup prune` runs elsewhere")
-		return nil
-	}
-	return err
+	a.m.merger.add(&mergedPiece{Piece: piece, object: bytes.Clone(object), replaces: names})
+	return nil
 }

@@ -68,11 +68,7 @@ func (w *owners) uploadMap(ctx context.Context, b bucket.Bucket, m repo.Map, ske
 	if w.maps[name] {
 		return nil
 	}
-	found := false
-	err := b.List(ctx, name, "", func(bucket.Object) error {
-		found = true
-		return nil
-	})
+	found, err := bucket.Exists(ctx, b, name)
 	if err != nil {
 		return err
 	}

@@ -18,15 +18,32 @@ const (
 	prunedFile         = "pruned"         // time of the last prune, in Unix ms
 )
 
-// runPruner deletes expired objects once a day.
+// runPruner deletes expired objects once a day, and repeats failed lock renewals.
 func (m *Manager) runPruner() {
 	for wake.Sleep(m.work, pruneCheckInterval) == nil {
-		role := m.o.Line.BackupRole()
-		if !role.Prunes || role.Line == "" {
-			continue
-		}
-		m.recordResult(taskPrune, m.pruneIfDue(m.work, &role))
+		m.cleanUp(m.work)
 	}
+}
+
+func (m *Manager) cleanUp(ctx context.Context) {
+	m.errs.record(taskCleanupRequest, nil) // a task that has given up reports its own error
+	m.renewLocks(ctx)
+	var err error
+	if role := m.o.Line.BackupRole(); role.Prunes && role.Line != "" {
+		err = m.pruneIfDue(ctx, &role)
+	}
+	m.recordResult(taskPrune, err)
+}
+
+// renewLocks renews the object locks of m.unrenewed.
+func (m *Manager) renewLocks(ctx context.Context) {
+	var err error
+	if names := m.unrenewed.Load(); names != nil {
+		if err = bucket.RenewLocks(ctx, m.cleanup, *names); err == nil {
+			m.unrenewed.CompareAndSwap(names, nil)
+		}
+	}
+	m.recordResult(taskLocks, err)
 }
 
 func (m *Manager) pruneIfDue(ctx context.Context, role *Role) error {
@@ -38,7 +55,7 @@ func (m *Manager) pruneIfDue(ctx context.Context, role *Role) error {
 	if age := m.now() - last; age >= 0 && age < pruneEvery.Milliseconds() {
 		return nil
 	}
-	done, err := repo.Prune(ctx, m.b, role.Cluster, m.o.Settings().Keep, m.o.Now())
+	done, err := repo.Prune(ctx, m.cleanup, role.Cluster, m.o.Settings().Keep, m.o.Now())
 	switch {
 	case errors.Is(err, bucket.ErrDenied): // intentional: `cairn backup prune` runs elsewhere
 		m.log.Info("backup: this node lacks delete permission; run `cairn backup prune` with credentials that have it", "err", err)

@@ -30,7 +30,8 @@ const (
 type snapshotter struct {
 	m               *Manager
 	wakeUp          chan struct{}
-	wasSnapshotNode bool // this node has been taking the line's snapshots
+	wasSnapshotNode bool        // this node has been taking the line's snapshots
+	failed          atomic.Bool // the last snapshot, scheduled or requested, has failed
 
 	mu        sync.Mutex
 	lastCheck time.Time         // last check for other members' snapshots
@@ -117,6 +118,8 @@ func (s *snapshotter) due(store *engine.Store, last *repo.SnapshotRef, archive *
 	switch {
 	case last == nil:
 		return "there is none"
+	case s.failed.Load():
+		return "the last one has failed"
 	case last.Start < archive.since:
 		return "the archive has a hole"
 	case s.m.now()-last.Wall >= set.SnapshotInterval.Milliseconds():
@@ -157,7 +160,11 @@ func (s *snapshotter) findNewest(ctx context.Context, store *engine.Store, role 
 	terms := repo.Terms(store.Log().Terms())
 	err := s.m.b.List(ctx, repo.SnapshotDir(role.Line), "", func(o bucket.Object) error {
 		ref, err := repo.ParseSnapshot(o.Name)
-		if err == nil && within(terms, store.Log().End(), ref.Term, ref.Until) && (last == nil || last.Until < ref.Until) {
+		if err != nil || !within(terms, store.Log().End(), ref.Term, ref.Until) {
+			return nil
+		}
+		// The snapshots of an idle shard end at the same offset.
+		if last == nil || last.Until < ref.Until || last.Until == ref.Until && last.Wall < ref.Wall {
 			last = &ref
 		}
 		return nil
@@ -229,6 +236,8 @@ func (s *snapshotter) begin(ctx context.Context) (*SnapshotRun, error) {
 			if cause := context.Cause(ctx); cause != nil && s.m.work.Err() == nil {
 				err = cause
 			}
+			s.failed.Store(err != nil)
+			s.m.recordResult(taskSnapshot, err)
 			s.mu.Lock()
 			s.running, r.store = nil, nil // a job retains r, but must not retain a replaced store
 			s.mu.Unlock()
@@ -330,7 +339,8 @@ func (s *snapshotter) take(ctx context.Context, r *SnapshotRun) (err error) {
 		return err
 	}
 	store.NoteSnapshot(c.Until)
-	m.recordResult(taskLocks, send.renewLocks(ctx, &role))
+	m.unrenewed.Store(new(send.olderObjects(&role)))
+	m.renewLocks(ctx)
 	r.Manifest = snap
 	s.mu.Lock()
 	last := snap.Ref()

@@ -43,9 +43,8 @@ func (m *Manager) Status() Status {
 	s, hold, holding, releaseReason := a.archived, a.hold, a.holding, a.releaseReason
 	a.mu.Unlock()
 	st := Status{State: StateOff, Lag: -1, ClockSkew: time.Duration(a.skew.Load()) * time.Millisecond}
-	if err := m.errs.last(); err != nil {
-		st.LastError = err.Error()
-	}
+	st.LastError, st.CleanupError = errorText(m.errs.last()), errorText(m.errs.cleanup())
+	st.SnapshotError = errorText(m.errs.first(taskSnapshot))
 	if role.Reason != "" {
 		st.LastError = role.Reason
 	}
@@ -56,6 +55,9 @@ func (m *Manager) Status() Status {
 	last := m.snapshots.last
 	st.Snapshotting = m.snapshots.running != nil
 	m.snapshots.mu.Unlock()
+	if st.Snapshotting && st.SnapshotError == "" {
+		st.SnapshotError = errorText(m.errs.stalled())
+	}
 	if last != nil {
 		st.LastSnapshot = time.UnixMilli(last.Wall)
 	}
@@ -78,4 +80,11 @@ func (m *Manager) Status() Status {
 		}
 	}
 	return st
+}
+
+func errorText(err error) string {
+	if err == nil {
+		return ""
+	}
+	return err.Error()
 }

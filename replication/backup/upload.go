@@ -263,9 +263,9 @@ func (s *upload) checkObjects(ctx context.Context) error {
 	return nil
 }
 
-// renewLocks keeps the objects needed to restore this snapshot locked for as long as the manifest.
+// olderObjects returns the objects whose locks must be renewed to last as long as the manifest's.
 // Unchanged files, the identity and the slot map are written once but needed indefinitely.
-func (s *upload) renewLocks(ctx context.Context, role *Role) error {
+func (s *upload) olderObjects(role *Role) []string {
 	names := map[string]bool{repo.IdentityName: true}
 	for _, m := range role.Maps[max(0, len(role.Maps)-1):] {
 		names[m.Name()] = true
@@ -275,7 +275,7 @@ func (s *upload) renewLocks(ctx context.Context, role *Role) error {
 			names[f.Key] = true
 		}
 	}
-	return bucket.RenewLocks(ctx, s.m.b, slices.Collect(maps.Keys(names)))
+	return slices.Collect(maps.Keys(names))
 }
 
 const dataPrefix = "data/"

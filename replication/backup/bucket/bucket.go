@@ -47,6 +47,18 @@ var (
 	// ErrDenied indicates that the credentials are invalid or lack permission. The request is not
 	// retried.
 	ErrDenied = errors.New("access denied")
+	// ErrRejected indicates that the storage does not accept the request itself, for example because
+	// of its size. The request is not retried.
+	ErrRejected = errors.New("request rejected")
 	// ErrFull indicates that the storage is out of space.
 	ErrFull = errors.New("storage is full")
 )
+
+// Exists reports whether a listing shows an object.
+func Exists(ctx context.Context, b Bucket, name string) (found bool, err error) {
+	err = b.List(ctx, name, "", func(o Object) error {
+		found = found || o.Name == name
+		return nil
+	})
+	return found, err
+}

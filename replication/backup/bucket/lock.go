@@ -3,15 +3,10 @@ package bucket
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"github.com/minio/minio-go/v7"
-	"golang.org/x/sync/errgroup"
 )
-
-// lockRequests is the number of locks that are renewed concurrently.
-const lockRequests = 8
 
 // RenewLocks extends the object lock of existing objects until the time at which the lock of an
 // object written now would end. Objects that do not exist are skipped. It does nothing unless the
@@ -25,24 +20,18 @@ func RenewLocks(ctx context.Context, b Bucket, names []string) error {
 	if !ok || s.params.lock == "" {
 		return nil
 	}
-	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(lockRequests)
-	for _, name := range names {
-		g.Go(func() error {
-			err := opened.do(ctx, func() error { return s.renewLock(ctx, s.prefix+name) })
-			if err != nil && !errors.Is(err, ErrNotFound) {
-				return fmt.Errorf("%s: renew the object lock of %s: %w", b, name, err)
-			}
-			return nil
-		})
-	}
-	return g.Wait()
+	return opened.each(ctx, "renew the object lock of", names, func(ctx context.Context, name string) error {
+		if err := s.renewLock(ctx, s.prefix+name); !errors.Is(err, ErrNotFound) {
+			return err
+		}
+		return nil
+	})
 }
 
 func (s *s3) renewLock(ctx context.Context, key string) error {
 	until := s.lockedUntil()
 	err := s.core.PutObjectRetention(ctx, s.bucket, key, minio.PutObjectRetentionOptions{Mode: &s.params.lock, RetainUntilDate: &until})
-	if err == nil || !rejected(err) {
+	if err == nil || !isPermanent(minio.ToErrorResponse(err)) {
 		return s.mapError(err)
 	}
 	// The storage also rejects the request if the object is already locked for longer.

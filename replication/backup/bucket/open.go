@@ -161,20 +161,12 @@ func (b *bucket) Delete(ctx context.Context, names ...string) error {
 			return err
 		}
 	}
-	if len(names) == 0 {
+	// Not all storage supports multi-object deletion, and each kind reports that differently.
+	if len(names) > 1 && b.remove(ctx, names) == nil {
+		b.succeeded(false)
 		return nil
 	}
-	if err := b.do(ctx, func() error { return b.remove(ctx, names) }); err != nil {
-		return fmt.Errorf("%s: delete %s: %w", b, summarizeNames(names), err)
-	}
-	return nil
-}
-
-func summarizeNames(names []string) string {
-	if len(names) == 1 {
-		return names[0]
-	}
-	return fmt.Sprintf("%s and %d more", names[0], len(names)-1)
+	return b.each(ctx, "delete", names, func(ctx context.Context, name string) error { return b.remove(ctx, []string{name}) })
 }
 
 // Sweeper is implemented by buckets that can remove the leftovers of interrupted uploads.

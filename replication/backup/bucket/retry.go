@@ -30,6 +30,16 @@ type retrier struct {
 	since   time.Time // when the storage started failing; zero while it works
 }
 
+// WithRetryTimeout returns a view of b with its own Options.RetryTimeout and Options.OnRetry.
+func WithRetryTimeout(b Bucket, timeout time.Duration, onRetry func(error)) Bucket {
+	opened, ok := b.(*bucket)
+	if !ok {
+		return b
+	}
+	r := &retrier{url: opened.url, log: opened.log, onRetry: onRetry, timeout: timeout, firstWait: opened.firstWait, reached: true}
+	return &bucket{backend: opened.backend, retrier: r}
+}
+
 // permanentError wraps an error that must not be retried.
 type permanentError struct{ error }
 
@@ -38,7 +48,7 @@ func (f permanentError) Unwrap() error { return f.error }
 func isRetryable(err error) bool {
 	var f permanentError
 	return !errors.As(err, &f) && !errors.Is(err, ErrNotFound) && !errors.Is(err, ErrNoBucket) && !errors.Is(err, ErrDenied) &&
-		!errors.Is(err, ErrArchived) && !errors.Is(err, errors.ErrUnsupported)
+		!errors.Is(err, ErrRejected) && !errors.Is(err, ErrArchived) && !errors.Is(err, errors.ErrUnsupported)
 }
 
 // do calls attempt until it succeeds or fails permanently, the retry timeout expires, or ctx is

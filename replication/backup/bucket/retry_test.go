@@ -111,6 +111,11 @@ func TestRetryLimits(t *testing.T) {
 		{403, "SignatureDoesNotMatch", "the signature is wrong", bucket.ErrDenied, false},
 		{404, "XAdminUserNotFound", "no such user", bucket.ErrDenied, false},
 		{404, "NoSuchBucket", "the bucket does not exist", bucket.ErrNoBucket, false},
+		{400, "MaxVersionsExceeded", "too many versions", bucket.ErrRejected, false},
+		{413, "EntityTooLarge", "too large", bucket.ErrRejected, false},
+		{400, "RequestTimeout", "too slow", nil, true},
+		{409, "OperationAborted", "try again", nil, true},
+		{429, "TooManyRequests", "too fast", nil, true},
 		{507, "XMinioStorageFull", "the disks are full", bucket.ErrFull, true},
 		{500, "InternalError", "we are sorry", nil, true},
 	} {
@@ -141,6 +146,7 @@ func TestRetryLimits(t *testing.T) {
 			}
 			_, err = open(t, address, bucket.Options{RetryTimeout: 100 * time.Millisecond}).Put(t.Context(), "a", strings.NewReader("x"), 1)
 			check(err)
+			check(bucket.WithRetryTimeout(open(t, address, bucket.Options{}), time.Millisecond, nil).Delete(t.Context(), "a", "b"))
 		})
 	}
 }
@@ -255,5 +261,27 @@ func TestObjectLock(t *testing.T) {
 	data := pattern(17 << 20)
 	if _, err := b.Put(t.Context(), "c", bytes.NewReader(data), int64(len(data))); err != nil {
 		t.Error(err)
+	}
+}
+
+// TestSingleDeletes checks the fallback from multi-object deletion, and that a rejected object does
+// not retain the others.
+func TestSingleDeletes(t *testing.T) {
+	t.Parallel()
+	for _, status := range []int{400, 403, 404, 405, 500, 501} {
+		_, address := startProxy(t, buckettest.StartFake(t), func(_ int, w http.ResponseWriter, r *http.Request) bool {
+			if r.Method == http.MethodDelete && strings.HasSuffix(r.URL.Path, "/a") {
+				return refuse(w, http.StatusBadRequest, "MaxVersionsExceeded", "no")
+			}
+			return r.URL.Query().Has("delete") && refuse(w, status, "Unknown", "no")
+		})
+		b := open(t, address, bucket.Options{RetryTimeout: -1})
+		all := strings.Split("abcdefghijklmnopqrst", "")
+		for _, name := range all {
+			put(t, b, name, "x")
+		}
+		if err := b.Delete(t.Context(), all...); !errors.Is(err, bucket.ErrRejected) || fmt.Sprint(names(t, b)) != "[a]" {
+			t.Errorf("status %d: %v remain, %v", status, names(t, b), err)
+		}
 	}
 }

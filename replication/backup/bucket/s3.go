@@ -129,7 +129,12 @@ func (s *s3) mapError(err error) error {
 		kind = ErrFull
 	case r.StatusCode == http.StatusUnauthorized, r.StatusCode == http.StatusForbidden, r.Code == minio.AccessDenied:
 		kind = ErrDenied
+	case isPermanent(r):
+		return fmt.Errorf("%w: the storage returned %d %s", ErrRejected, r.StatusCode, message)
 	default:
+		if r.Code == "ExpiredToken" {
+			s.creds.Expire()
+		}
 		return fmt.Errorf("the storage returned %d %s", r.StatusCode, message)
 	}
 	if errors.Is(kind, ErrDenied) {
@@ -138,11 +143,20 @@ func (s *s3) mapError(err error) error {
 	return fmt.Errorf("%w (%s)", kind, message)
 }
 
-// rejected reports whether the storage responded that the request itself is unacceptable.
-func rejected(err error) bool {
-	r := minio.ToErrorResponse(err)
-	return r.StatusCode == http.StatusForbidden || r.StatusCode == http.StatusMethodNotAllowed ||
-		r.StatusCode == http.StatusBadRequest && r.Code != "RequestTimeout" && r.Code != "ExpiredToken"
+// isPermanent reports whether the same request would get the same response again.
+func isPermanent(r minio.ErrorResponse) bool {
+	switch r.Code {
+	case "RequestTimeout", "ExpiredToken", "TokenRefreshRequired", "OperationAborted", "ConditionalRequestConflict",
+		"SlowDown", "Throttling", "ThrottlingException", "RequestLimitExceeded", "RequestThrottled",
+		"IncompleteBody", "BadDigest", "XAmzContentSHA256Mismatch": // the last three: corrupted in transit
+		return false
+	}
+	const clientClosedRequest = 499 // nginx and MinIO
+	switch r.StatusCode {
+	case http.StatusTemporaryRedirect, http.StatusRequestTimeout, http.StatusTooEarly, http.StatusTooManyRequests, clientClosedRequest:
+		return false
+	}
+	return r.StatusCode >= http.StatusMultipleChoices && r.StatusCode < http.StatusInternalServerError
 }
 
 func (s *s3) object(o minio.ObjectInfo) Object {
@@ -185,14 +199,9 @@ func (s *s3) remove(ctx context.Context, names []string) error {
 	close(objects)
 	var first error
 	for e := range s.core.RemoveObjects(ctx, s.bucket, objects, minio.RemoveObjectsOptions{}) {
-		if err := s.mapError(e.Err); first == nil && !errors.Is(err, ErrNotFound) {
-			first = err
-		}
+		first = cmp.Or(first, s.mapError(e.Err))
 	}
-	if first == nil {
-		return ctx.Err()
-	}
-	return first
+	return cmp.Or(first, ctx.Err())
 }
 
 func (s *s3) sweep(ctx context.Context, before time.Time) (int, error) {

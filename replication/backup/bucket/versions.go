@@ -59,8 +59,8 @@ func (s *s3AsOf) current(ctx context.Context, prefix string) (map[string]version
 			if best, ok := found[this.Name]; !ok || this.Time.After(best.Time) || this.Time.Equal(best.Time) && v.IsLatest {
 				found[this.Name] = this
 			}
-			// A head object gets a new version every log interval. Skip an object's older versions
-			// once they fill a page.
+			// Earlier releases overwrite a head without bound. Skip an object's older versions once
+			// they fill a page.
 			if older++; older > versionsPerPage && o.StartAfter != key {
 				o.StartAfter, more = key, true
 				break

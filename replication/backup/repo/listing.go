@@ -35,6 +35,8 @@ type Listing struct {
 	Unrecognized []string
 	// cold lists the pieces whose storage class may prevent reading them.
 	cold []bucket.Object
+	// superseded lists the heads that are neither the first nor the last of their term.
+	superseded []string
 }
 
 // ListedSnapshot is a snapshot with its upload time by the storage's clock.
@@ -81,6 +83,7 @@ func load(ctx context.Context, b bucket.Bucket, prefixes ...string) (*Listing, e
 	if err := l.list(ctx, prefixes); err != nil {
 		return nil, err
 	}
+	l.skipSupersededHeads()
 	if err := l.read(ctx); err != nil {
 		return nil, err
 	}
@@ -185,7 +188,7 @@ func (l *loader) read(ctx context.Context) error {
 	for _, o := range objects {
 		switch o := o.(type) {
 		case *Head:
-			l.Heads = append(l.Heads, o)
+			l.addHead(o)
 		case *Map:
 			l.Maps = append(l.Maps, o)
 		case *Moves:

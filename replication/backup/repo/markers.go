@@ -34,7 +34,10 @@ func isDataKey(name string) bool {
 func MarkCorrupt(ctx context.Context, b bucket.Bucket, objects ...string) error {
 	for _, name := range objects {
 		try, cancel := context.WithTimeout(ctx, markTimeout)
-		_, err := b.Put(try, name+markerSuffix, strings.NewReader(""), 0)
+		marked, err := bucket.Exists(try, b, name+markerSuffix)
+		if err == nil && !marked { // every later verification finds the object again
+			_, err = b.Put(try, name+markerSuffix, strings.NewReader(""), 0)
+		}
 		cancel()
 		if err != nil {
 			return err

@@ -173,9 +173,6 @@ func (t Terms) Before(offset uint64) Terms {
 	return t[:n]
 }
 
-// Name returns the head's object name.
-func (h *Head) Name() string { return headDir + h.Line + "/" + h.Terms.Last() }
-
 // Name returns the map's object name.
 func (m *Map) Name() string {
 	return mapDir + digits(m.Generation, offsetDigits) + "-" + digits(m.Table, offsetDigits)
@@ -211,8 +208,8 @@ func metadataDir(name string) (dir string, err error) {
 	p := newParser(name, dir)
 	switch dir {
 	case headDir:
-		p.id("/")
-		p.id("")
+		_, err := ParseHead(name)
+		return dir, err
 	case mapDir:
 		p.offset("-")
 		p.offset("")

@@ -60,10 +60,10 @@ func Prune(ctx context.Context, b bucket.Bucket, cluster string, keep time.Durat
 	if err := p.remove(ctx, b, probe); err != nil {
 		return nil, fmt.Errorf("nothing was deleted: %w", err)
 	}
-	horizonWritten := len(probe) == 0
-	if horizonWritten {
+	if len(probe) == 0 {
 		w.Then = nil // only older horizons, which remain until there is a new one
 	}
+	horizonWritten := len(probe) == 0 || slices.ContainsFunc(l.Horizons, func(h *Horizon) bool { return h.Wall == w.Horizon.Wall })
 	if !horizonWritten {
 		try, cancel := context.WithTimeout(ctx, horizonTimeout)
 		err := Put(try, b, &w.Horizon)
@@ -72,24 +72,27 @@ func Prune(ctx context.Context, b bucket.Bucket, cluster string, keep time.Durat
 			return nil, err
 		}
 	}
-	for _, names := range [][]string{w.First, w.Then} {
-		if err := p.remove(ctx, b, names); err != nil {
-			return p, err
-		}
-	}
-	before := l.clock(now).Add(-GracePeriod)
-	if err := p.pruneData(ctx, b, before); err != nil {
+	if err := p.remove(ctx, b, w.First); err != nil {
 		return p, err
 	}
-	n, err := bucket.Sweep(ctx, b, before)
-	p.Objects += n
-	if errors.Is(err, bucket.ErrDenied) || errors.Is(err, errors.ErrUnsupported) {
-		p.UploadsUnchecked, err = err.Error(), nil
-	}
+	// These steps are independent. Storage may reject even the deletion of a head that has reached
+	// its version limit, which must not retain everything else.
+	before := l.clock(now).Add(-GracePeriod)
+	err = cmp.Or(p.remove(ctx, b, w.Then), p.pruneData(ctx, b, before), p.remove(ctx, b, l.supersededHeads(before)), p.sweep(ctx, b, before))
 	if err == nil && !horizonWritten {
 		err = Put(ctx, b, &w.Horizon) // there is space for it now
 	}
 	return p, err
+}
+
+// sweep removes incomplete uploads, if the storage allows that.
+func (p *PruneResult) sweep(ctx context.Context, b bucket.Bucket, before time.Time) error {
+	n, err := bucket.Sweep(ctx, b, before)
+	p.Objects += n
+	if errors.Is(err, bucket.ErrDenied) || errors.Is(err, bucket.ErrRejected) || errors.Is(err, errors.ErrUnsupported) {
+		p.UploadsUnchecked, err = err.Error(), nil
+	}
+	return err
 }
 
 // takeProbe removes one object from the set and returns it, or returns nothing if only horizons

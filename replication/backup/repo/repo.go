@@ -23,7 +23,7 @@
 //	                             Snapshot: the manifest, written last to commit the snapshot
 //	log/<line>/<term>/<from>-<to>-<since>-<wall>-<size>-<crc>
 //	                             Piece: raw records of a shard's log; see Pack
-//	heads/<line>/<term>          Head: the only kind of object that is overwritten
+//	heads/<line>/<term>[.<n>]    Head: overwritten a bounded number of times; see HeadRef
 //	map/<generation>-<version>   Map: which line owns which slots
 //	open/<line>/<wall>-<node>    Moves: slots whose keys were split between two lines
 //	cuts/<wall>-<name>           Cut: a named backup
@@ -165,6 +165,8 @@ type Head struct {
 	Origin string `json:"origin,omitempty"`
 	// Verifies indicates that the node's release sets Snapshot.Verified.
 	Verifies bool `json:"verifies,omitempty"`
+	// Sequence numbers the objects that hold the term's head in turn.
+	Sequence uint64 `json:"sequence,omitempty"`
 }
 
 // Resolution records which of a line's histories is the correct one. See Conflict.

@@ -27,9 +27,14 @@ func (a *assessment) checkBackups() {
 			continue
 		}
 		some = true
+		a.checkBackupTasks(s.Primary.Address, n)
 		for _, r := range s.Replicas {
-			if replica := a.byID[r.ID]; replica != nil && replica.lacksBackupURL() {
+			switch replica := a.byID[r.ID]; {
+			case replica == nil:
+			case replica.lacksBackupURL():
 				a.warn("%s: has no backup-url, so the backups of shard %s stop if it is promoted", r.Address, BriefSlots(s.Slots))
+			default:
+				a.checkBackupTasks(r.Address, replica)
 			}
 		}
 		lag := n.number("backup_lag_ms")
@@ -54,7 +59,24 @@ func (answer *NodeState) lacksBackupURL() bool {
 	return answer.fields["backup_state"] == backup.StateOff && answer.fields["backup_lag_ms"] == ""
 }
 
+// checkBackupTasks reports the failures of a member that do not show in the backup lag.
+func (a *assessment) checkBackupTasks(addr string, n *NodeState) {
+	if text := n.fields["backup_snapshot_error"]; text != "" {
+		a.warn("%s: snapshots fail, so restores get slower and old backups cannot expire: %s", addr, text)
+	}
+	if text := n.fields["backup_cleanup_error"]; text != "" {
+		a.warn("%s: failed to merge, prune or lock backup objects: %s", addr, text)
+	}
+}
+
+// maxSnapshotIntervals is the age, in snapshot intervals, above which a snapshot is overdue.
+const maxSnapshotIntervals = 2
+
 func (a *assessment) checkShardBackup(slots string, n *NodeState, lag int64) {
+	age, interval := n.number("backup_snapshot_age_seconds"), n.number("backup_snapshot_interval_seconds")
+	if interval > 0 && age > maxSnapshotIntervals*interval {
+		a.warn("shard %s: the latest snapshot is %s old, but one is due every %s", slots, ageOf(1000*age), ageOf(1000*interval))
+	}
 	if conflict := n.fields["backup_conflict"]; conflict != "" {
 		a.warn("shard %s: %s; see `cairn backup resolve --help`", slots, conflict)
 	}
