@@ -14,6 +14,7 @@ type clusterCmd struct {
 	Up        clusterUpCmd        `cmd:"" help:"Start a cluster on 127.0.0.1, or resume it with its data; Ctrl-C stops it."`
 	Recover   clusterRecoverCmd   `cmd:"" help:"Rebuild the Raft group after a permanent loss of quorum."`
 	Rebalance clusterRebalanceCmd `cmd:"" help:"Rebalance shards by migrating slots while the cluster stays online. Shows the plan first."`
+	Restore   clusterRestoreCmd   `cmd:"" help:"Prepare one node's data directory for a new cluster that starts from a backup."`
 	Scrub     clusterScrubCmd     `cmd:"" help:"Verify all data on disk, and compare replicas. Exit code 0 intact, 1 incomplete, 3 damaged."`
 	Status    clusterStatusCmd    `cmd:"" help:"Show shards, versions, disk usage and problems. Exit code 0 healthy, 1 degraded, 2 unusable."`
 }

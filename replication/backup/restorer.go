@@ -37,6 +37,9 @@ type Restorer struct {
 	// and returns a description of the data that it did not copy. It may be called again for the
 	// same line.
 	Merge func(into, from *engine.Store, line *repo.RestoreLine) (leftOut []string, err error)
+	// BeforeFinish, if set, runs when the store is complete but no node can start on it yet. A
+	// resumed restore calls it again.
+	BeforeFinish func() error
 }
 
 // LoadSnapshots reads the manifests of a plan's lines.
@@ -120,6 +123,11 @@ func (g *Restorer) Run(ctx context.Context, r *RestoreState) (err error) {
 	}
 	if err := r.fs.RemoveAll(r.fs.PathJoin(r.dir, scratchName)); err != nil {
 		return err
+	}
+	if g.BeforeFinish != nil {
+		if err := g.BeforeFinish(); err != nil {
+			return err
+		}
 	}
 	return r.Finish()
 }

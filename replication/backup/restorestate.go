@@ -88,7 +88,7 @@ func BeginRestore(fs vfs.FS, dir, command string, want RestoreState) (*RestoreSt
 	_, old, err := readRestoring(fs, dir)
 	switch {
 	case errors.Is(err, iofs.ErrNotExist):
-		if names, err := fs.List(dir); err == nil && slices.ContainsFunc(names, func(n string) bool { return n != "lost+found" && n != restoringLock }) {
+		if names, err := fs.List(dir); err == nil && slices.ContainsFunc(names, isContent) {
 			return nil, fmt.Errorf("%s: %w", dir, ErrNotEmpty)
 		}
 	case err == nil && old.URL == want.URL && reflect.DeepEqual(old.Want, want.Want):
@@ -99,6 +99,12 @@ func BeginRestore(fs vfs.FS, dir, command string, want RestoreState) (*RestoreSt
 	}
 	r.fs, r.dir, r.command = fs, dir, command
 	return r, nil
+}
+
+// isContent reports whether an entry makes a directory unsuitable for a new restore. A restore that
+// crashes before its first Save leaves no such entry.
+func isContent(name string) bool {
+	return name != "lost+found" && name != restoringLock && name != RestoringFile+fsutil.TempSuffix
 }
 
 // restoringLock prevents concurrent restores into one directory.

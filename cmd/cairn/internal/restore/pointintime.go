@@ -51,9 +51,18 @@ func (j *Job) arguments() []string {
 	return []string{j.req.At, j.req.Branch, j.req.Node, j.req.Slots, string(j.req.TTL)}
 }
 
-// begin determines the restore target. If an earlier run of the same command was interrupted, its
-// target is reused.
+// begin determines the restore target.
 func (j *Job) begin() (*backup.RestoreState, repo.Target, error) {
+	r, want, err := j.resume()
+	if err == nil {
+		want.Slots, err = j.wantedSlots(want)
+	}
+	return r, want, err
+}
+
+// resume determines the state to restore, for all slots. If an earlier run of the same command was
+// interrupted, its point in time is reused.
+func (j *Job) resume() (*backup.RestoreState, repo.Target, error) {
 	want := repo.Target{Branch: j.req.Branch}
 	request := backup.RestoreState{URL: escapeInvalidUTF8(j.req.URL), Want: j.arguments()}
 	if err := j.parseAt(&want); err != nil {
@@ -66,8 +75,7 @@ func (j *Job) begin() (*backup.RestoreState, repo.Target, error) {
 	if r.Resumed && want.Cut == "" {
 		want.Time = r.Moment
 	}
-	want.Slots, err = j.wantedSlots(want)
-	return r, want, err
+	return r, want, nil
 }
 
 // parseAt parses --at, which is the name of a backup or else a time.

@@ -14,7 +14,6 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/cairndb/cairn/cmd/cairn/internal/datadir"
 	"github.com/cairndb/cairn/cmd/cairn/internal/human"
 	"github.com/cairndb/cairn/cmd/cairn/internal/indexdef"
 	"github.com/cairndb/cairn/cmd/cairn/internal/progress"
@@ -34,7 +33,7 @@ func (j *Job) ToRDB(ctx context.Context, scratch, path string, format rdb.Format
 	}
 	j.export = path
 	j.dir = filepath.Join(cmp.Or(scratch, filepath.Dir(path)), j.scratchName())
-	if !restored(j.dir) {
+	if !HasStore(j.dir) {
 		r, want, err := j.begin()
 		if err != nil {
 			return err
@@ -64,11 +63,6 @@ func (j *Job) scratchName() string {
 	h := fnv.New32a()
 	fmt.Fprintf(h, "%q", append(j.arguments(), j.req.URL))
 	return fmt.Sprintf("%s.restoring-%08x", filepath.Base(j.export), h.Sum32())
-}
-
-// restored reports whether dir holds a completed restore.
-func restored(dir string) bool {
-	return !datadir.IsFresh(vfs.Default, dir) && backup.CheckRestored(vfs.Default, dir) == nil
 }
 
 // writeRDB writes a temporary file and renames it, so that a partial RDB file is never visible.

@@ -57,11 +57,12 @@ type Job struct {
 	opener  *repo.Opener
 	started time.Time // the reference for relative times
 
-	listing     *repo.Listing
-	dir         string // where the store is built
-	export      string // the file that ToRDB writes
-	pointInTime time.Time
-	frozen      bool // the store is for a View
+	listing      *repo.Listing
+	dir          string // where the store is built
+	export       string // the file that ToRDB writes
+	pointInTime  time.Time
+	frozen       bool         // the store is for a View
+	beforeFinish func() error // see backup.Restorer.BeforeFinish
 }
 
 // NewJob returns a restore from b. opener decrypts its objects.
@@ -109,7 +110,7 @@ func (j *Job) restore(ctx context.Context, listing *repo.Listing, want repo.Targ
 		return err
 	}
 	r.Moment, j.pointInTime = plan.Time, plan.Time
-	restorer := &backup.Restorer{Bucket: j.bucket, Opener: j.opener, Plan: plan, Options: storeOptions(), TTL: j.req.TTL}
+	restorer := &backup.Restorer{Bucket: j.bucket, Opener: j.opener, Plan: plan, Options: storeOptions(), TTL: j.req.TTL, BeforeFinish: j.beforeFinish}
 	if j.frozen {
 		restorer.Options = FrozenOptions(plan.Time)
 	} else {
