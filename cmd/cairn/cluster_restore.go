@@ -29,7 +29,7 @@ type clusterRestoreCmd struct {
 
 // Help is shown by "cairn cluster restore --help".
 func (clusterRestoreCmd) Help() string {
-	return `Run this command on every node, and start the server as soon as it succeeds. "cairn cluster reconcile" then forms the cluster.
+	return `Run this command on every node, and start the server as soon as it succeeds. "cairn cluster reconcile --restored" then forms the cluster.
 
 The primaries wait until all nodes respond, restore their slots as of the same time, and write nodes.conf. The command
 can run before every start: it does nothing if the directory has data, or if another node is already in a cluster.
@@ -57,6 +57,7 @@ func (c *clusterRestoreCmd) Run(out *output, access *accessFlags) error {
 	if err != nil {
 		return err
 	}
+	client.Access.Pin = nil // the nodes are not one cluster yet
 	ctx, stop := interruptible()
 	defer stop()
 	member := &restore.Member{

@@ -6,11 +6,9 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/cairndb/cairn/cmd/cairn/internal/admin"
 	"github.com/cairndb/cairn/engine/fsutil"
 	"github.com/cairndb/cairn/replication/backup"
 	"github.com/cairndb/cairn/tools/testnode"
@@ -29,7 +27,7 @@ func TestClusterRestore(t *testing.T) {
 	var nodes []*testnode.Node
 	var addrs []string
 	for range 4 {
-		n, err := testnode.New(testnode.CairnOptions(testnode.Binary(t), filepath.Join(t.TempDir(), "node"), "--cluster-enabled", "yes"))
+		n, err := testnode.New(testnode.CairnOptions(testnode.Binary(t), filepath.Join(t.TempDir(), "node"), "--cluster-enabled", "yes", "--cluster-node-timeout", testnode.NodeTimeout))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -40,7 +38,7 @@ func TestClusterRestore(t *testing.T) {
 		nodes, addrs = append(nodes, n), append(addrs, n.Addr())
 	}
 	command := func(url, dir string, node int, flags ...string) []string {
-		return append([]string{"cluster", "restore", url, dir, "--nodes", strings.Join(addrs, ","), "--self", addrs[node], "--shards=2", "--at=", "--branch="}, flags...)
+		return append([]string{"cluster", "restore", url, dir, "--nodes", strings.Join(addrs, ","), "--self", addrs[node], "--shards=2", "--branch="}, flags...)
 	}
 	staysEmpty := func(url string, code int, want string, flags ...string) {
 		t.Helper()
@@ -53,7 +51,7 @@ func TestClusterRestore(t *testing.T) {
 	missing := "file://" + t.TempDir()
 	staysEmpty(missing, exitFailure, "no Cairn backups")
 	staysEmpty(url, exitUsage, "no backup with the name", "--at=nothing")
-	staysEmpty(url, exitUsage, "number of nodes", "--shards=5")
+	cairn(t, exitUsage, "cluster", "restore", url, t.TempDir(), "--nodes", addrs[0], "--self", addrs[0], "--shards=2")
 	staysEmpty(url, exitFailure, "a restore needs all nodes", "--wait=1ms")
 	staysEmpty(url, exitOK, "nothing to restore", "--finished")
 
@@ -64,7 +62,7 @@ func TestClusterRestore(t *testing.T) {
 	var pods errgroup.Group
 	for i, n := range nodes {
 		pods.Go(func() error {
-			if code, _, stderr := runCommand(command(url, n.Dir, i, "--wait=1m")...); code != exitOK {
+			if code, _, stderr := runCommand(command(url, n.Dir, i, "--at=", "--wait=1m")...); code != exitOK {
 				return fmt.Errorf("node %d: exit code %d: %s", i, code, stderr)
 			}
 			return n.Start()
@@ -76,21 +74,18 @@ func TestClusterRestore(t *testing.T) {
 	if v := do(t, nodes[0].Port, "GET", "b"); v.Code() != "CLUSTERDOWN" {
 		t.Errorf("before the nodes are joined: got %v, want CLUSTERDOWN", v)
 	}
-	client := &admin.Client{Timeout: time.Minute}
+	reconcile := func(code int, addrs []string) string {
+		t.Helper()
+		return cairn(t, code, append([]string{"cluster", "reconcile", "--restored", "--shards=2", "--replicas=0", "--yes"}, addrs...)...)
+	}
+	if out := reconcile(exitFailure, addrs[2:]); !strings.Contains(out, "no node owns slot 0") {
+		t.Errorf("with empty nodes: %s", out)
+	}
 	eventually(t, nodes[2], "CLUSTER", "ADDSLOTS", "0")
-	for want, addrs := range map[string][]string{"own slot 0": addrs, "no node owns slot 1": addrs[1:]} {
-		if _, err := client.PlanRestoredJoin(t.Context(), addrs); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("got %v, want %q", err, want)
-		}
+	if out := reconcile(exitFailure, addrs); !strings.Contains(out, "own slot 0") {
+		t.Errorf("with two owners of a slot: %s", out)
 	}
-	eventually(t, nodes[2], "CLUSTER", "DELSLOTS", "0")
-	join, err := client.PlanRestoredJoin(t.Context(), addrs)
-	if err != nil || join == nil {
-		t.Fatal(join, err)
-	}
-	if err := join.Form(deadline(t, time.Minute), client); err != nil {
-		t.Fatal(err)
-	}
+	reconcile(exitOK, addrs[:2])
 	restored := clusterClient(t, addrs[0])
 	for i := range keys {
 		if got, err := restored.Get(t.Context(), fmt.Sprint("key", i)).Result(); got != "restored" {

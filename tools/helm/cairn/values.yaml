@@ -77,6 +77,15 @@ backup:
   recipients: ""
   credentials: ""
 
+# A backup to restore at installation. It is ignored once the cluster exists.
+restore:
+  url: ""
+  at: "" # a backup's name or a time; empty for the latest state
+  identity: "" # the name of a Secret that has the private key under "identity"
+  credentials: "" # like backup.credentials, which is the default
+  ttl: keep # or shift or none, as in "cairn restore"
+  branch: "" # history IDs, separated by commas, if the backup has conflicts
+
 # Serve metrics, and annotate the pods for Prometheus service discovery.
 metrics:
   enabled: false

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/cairndb/cairn/cmd/cairn/internal/human"
 	"github.com/cairndb/cairn/engine/keys"
 )
 
@@ -30,33 +29,31 @@ func (answer *NodeState) Stage() Stage {
 	return StageEmpty
 }
 
-// RestoredJoin is a plan to introduce the primaries that "cairn cluster restore" has prepared.
-type RestoredJoin struct{ primaries Creation }
-
-// PlanRestoredJoin returns a plan if some nodes own slots, but neither have a Raft group nor all
-// know each other. Otherwise, or if any node is unreachable, it returns nil. It fails unless each
-// slot has exactly one owner, because a node would erase the slots that it loses to another.
-func (a *Client) PlanRestoredJoin(ctx context.Context, addrs []string) (*RestoredJoin, error) {
+// PlanRestoredJoin plans a cluster of those nodes that own slots, as "cairn cluster restore" leaves
+// them. It fails unless each slot has exactly one owner, because a node would erase the slots that
+// it loses to another.
+func (a *Client) PlanRestoredJoin(ctx context.Context, addrs []string) (*Creation, error) {
 	nodes := make([]*newNode, len(addrs))
 	for i, addr := range addrs {
 		nodes[i] = &newNode{addr: addr}
 	}
 	a.refreshAll(ctx, nodes)
-	if slices.ContainsFunc(nodes, func(f *newNode) bool { return f.err != nil || f.fields["cluster_group_id"] != "" }) {
-		return nil, nil
-	}
-	owners := slices.DeleteFunc(nodes, func(f *newNode) bool { return len(f.self.Slots) == 0 })
+	owners := slices.DeleteFunc(slices.Clone(nodes), func(f *newNode) bool { return len(f.self.Slots) == 0 })
 	isOutsider := func(id string) bool {
 		return !slices.ContainsFunc(owners, func(f *newNode) bool { return f.id == id })
 	}
-	if slices.ContainsFunc(owners, func(f *newNode) bool { return slices.ContainsFunc(f.others, isOutsider) }) ||
-		!slices.ContainsFunc(owners, func(f *newNode) bool { return len(f.others) < len(owners)-1 }) {
-		return nil, nil
+	for _, f := range nodes {
+		switch {
+		case f.err != nil:
+			return nil, fmt.Errorf("%s: %w", f.addr, f.err)
+		case slices.ContainsFunc(f.others, isOutsider):
+			return nil, fmt.Errorf("%s already belongs to a cluster", f.addr)
+		}
 	}
 	if err := checkPartition(owners); err != nil {
-		return nil, fmt.Errorf("the nodes with slots are not one restored cluster: %w", err)
+		return nil, err
 	}
-	return &RestoredJoin{Creation{nodes: owners, primaries: len(owners)}}, nil
+	return &Creation{nodes: owners, primaries: len(owners)}, nil
 }
 
 // checkPartition returns an error unless each slot belongs to exactly one of the nodes.
@@ -77,11 +74,3 @@ func checkPartition(nodes []*newNode) error {
 	}
 	return nil
 }
-
-// String describes the plan.
-func (j *RestoredJoin) String() string {
-	return "form a cluster from " + human.Count(j.primaries.Shards(), "restored node", "restored nodes")
-}
-
-// Form introduces the nodes, and waits until they have formed the Raft group.
-func (j *RestoredJoin) Form(ctx context.Context, a *Client) error { return j.primaries.Form(ctx, a) }

@@ -23,6 +23,8 @@ type Goal struct {
 	Tolerance float64
 	// SeparateZones forbids the creation of a cluster in which members of a shard share a zone.
 	SeparateZones bool
+	// Restored forms the cluster from restored nodes instead of empty ones.
+	Restored bool
 	// KeepPlacement leaves replicas in their shards, even if they share a host with other members.
 	KeepPlacement bool
 	// AwaitLeaving waits for a leaving member that is down, instead of removing it as lost.
@@ -137,6 +139,9 @@ func (r *reconciliation) planCreation(ctx context.Context) (*Plan, error) {
 		if n.KeyCount() != 0 || len(n.Peers()) > 1 {
 			return nil, fmt.Errorf("no cluster is formed, because %s has keys or knows other nodes", n.Addr)
 		}
+	}
+	if r.goal.Restored {
+		return r.planRestoredJoin(ctx)
 	}
 	// Where hosts allow it, consecutive nodes form a shard, so that the last ones can leave together.
 	var addrs []string

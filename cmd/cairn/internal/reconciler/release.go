@@ -22,8 +22,9 @@ type Release struct {
 	// Observer inspects the cluster while the reconciler's Operator is busy.
 	Observer *lifecycle.Operator
 
-	current atomic.Bool // the pods and volumes are at the goal
-	guarded bool
+	current         atomic.Bool // the pods and volumes are at the goal
+	guarded         bool
+	restoreFinished bool
 }
 
 // statefulSet returns the StatefulSet, or an error if the reconciler must not act on it.
@@ -93,6 +94,10 @@ func (r *Reconciler) maintainRelease(ctx context.Context) (result string, err er
 		if err = errors.Join(err, problems); len(grown) > 0 {
 			r.Log.Info("growing volumes", "claims", grown, "size", release.VolumeSize)
 		}
+	}
+	if r.Goal.Restored && release.Observer.Access.Pin.Bound() && !release.restoreFinished {
+		problem := release.API.FinishRestore(ctx, set)
+		release.restoreFinished, err = problem == nil, errors.Join(err, problem)
 	}
 	if reached && release.TLSStage != "" && !release.guarded {
 		problem := release.API.GuardTLS(ctx, set, release.TLSStage)

@@ -45,6 +45,9 @@ spec:
           labelSelector:
             matchLabels: {{- include "cairn.labels" . | nindent 14 }}
         {{- end }}
+      {{- with include "cairn.restoreContainer" . }}
+      initContainers: {{- . | nindent 8 }}
+      {{- end }}
       containers:
         - name: cairn
           {{- include "cairn.container" . | nindent 10 }}
@@ -144,6 +147,7 @@ spec:
           emptyDir: {}
         {{- include "cairn.secretVolume" (list . "bus-secret") | nindent 8 }}
         {{- include "cairn.volumes" . | nindent 8 }}
+        {{- include "cairn.restoreVolumes" . | nindent 8 }}
         {{- with .Values.extraVolumes }}
         {{- toYaml . | nindent 8 }}
         {{- end }}

@@ -26,6 +26,13 @@ rules:
       - {{ $.Release.Name }}-tls-{{ . }}
       {{- end }}
     verbs: [get, create, patch, delete]
+  {{- if (.Values.restore).url }}
+  # Records that the backup must not be restored again.
+  - apiGroups: [""]
+    resources: [configmaps]
+    resourceNames: [{{ .Release.Name }}-restore]
+    verbs: [patch]
+  {{- end }}
   {{- if .Values.storage.resize }}
   - apiGroups: [""]
     resources: [persistentvolumeclaims]

@@ -38,6 +38,9 @@ spec:
             {{- if and .Values.zones .Values.requireSeparateZones }}
             - --separate-zones
             {{- end }}
+            {{- if (.Values.restore).url }}
+            - --restored
+            {{- end }}
             - --statefulset={{ .Release.Name }}
             - --tls-stage={{ include "cairn.tlsStage" . }}
             {{- with .Values.storage.resize }}

@@ -1,0 +1,63 @@
+{{- /* The init container for restore.url. Its arguments come from restore.yaml, so that scaling
+       restarts no pod, and a failing container picks up corrected values. Its Secrets are optional,
+       so that pods still start after those have been deleted. */ -}}
+{{- define "cairn.restoreContainer" -}}
+{{- if (.Values.restore).url -}}
+- name: restore
+  {{- include "cairn.container" . | nindent 2 }}
+  args:
+    - cluster
+    - restore
+    - $(RESTORE_URL)
+    - /var/lib/cairn
+    - --nodes=$(RESTORE_NODES)
+    - --self=$(POD_NAME).{{ include "cairn.domain" . }}:$(RESTORE_PORT)
+    - --shards=$(RESTORE_SHARDS)
+    - --at=$(RESTORE_AT)
+    - --branch=$(RESTORE_BRANCH)
+    - --ttl=$(RESTORE_TTL)
+    - --user=default
+    {{- if .Values.restore.identity }}
+    - --identity=/etc/cairn/restore/identity
+    {{- end }}
+  env:
+    - name: POD_NAME
+      valueFrom:
+        fieldRef: {fieldPath: metadata.name}
+    {{- include "cairn.access" . | nindent 4 }}
+    {{- with .Values.extraEnv }}
+    {{- toYaml . | nindent 4 }}
+    {{- end }}
+  envFrom:
+    - configMapRef: {name: {{ .Release.Name }}-restore}
+    {{- with .Values.restore.credentials | default .Values.backup.credentials }}
+    - secretRef: {name: {{ quote . }}, optional: true}
+    {{- end }}
+  terminationMessagePolicy: FallbackToLogsOnError
+  {{- with .Values.resources }}
+  resources: {{- toYaml . | nindent 4 }}
+  {{- end }}
+  volumeMounts:
+    - {name: data, mountPath: /var/lib/cairn}
+    - {name: tmp, mountPath: /tmp}
+    {{- if .Values.restore.identity }}
+    - {name: restore-identity, mountPath: /etc/cairn/restore, readOnly: true}
+    {{- end }}
+    {{- include "cairn.mounts" . | nindent 4 }}
+    {{- with .Values.extraVolumeMounts }}
+    {{- toYaml . | nindent 4 }}
+    {{- end }}
+{{- end }}
+{{- end }}
+
+{{- define "cairn.restoreVolumes" -}}
+{{- if and (.Values.restore).url (.Values.restore).identity -}}
+- name: restore-identity
+  secret: {secretName: {{ quote .Values.restore.identity }}, defaultMode: 0440, optional: true}
+{{- end }}
+{{- end }}
+
+{{- /* The parts of a backup URL that identify its location. */ -}}
+{{- define "cairn.backupLocation" -}}
+{{ splitList "?" . | first | trimSuffix "/" }} {{ regexFind "endpoint=[^&]*" . | trimSuffix "/" }}
+{{- end }}
