@@ -1,10 +1,10 @@
 package main
 
 import (
-	"crypto/tls"
+	"encoding/pem"
 	"errors"
 	"fmt"
-	"net"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"slices"
@@ -12,7 +12,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cairndb/cairn/cluster/certs"
 	"github.com/cairndb/cairn/server/wire"
 	"github.com/cairndb/cairn/tools/poll"
 	"github.com/cairndb/cairn/tools/testnode"
@@ -99,28 +98,16 @@ func TestSecretRotation(t *testing.T) {
 // TestToolsReloadCA checks that a running tool reaches a server whose CA it did not know at first.
 func TestToolsReloadCA(t *testing.T) {
 	t.Parallel()
-	first, second := testnode.NewAuthority(t), testnode.NewAuthority(t)
-	var files certs.Files
-	files.Cert, files.Key = second.Issue(t, "node")
-	conf, err := files.Server(nil)
-	l, listenErr := net.Listen("tcp", "127.0.0.1:0")
-	if err := errors.Join(err, listenErr); err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	go func() {
-		for conn, err := l.Accept(); err == nil; conn, err = l.Accept() {
-			_ = tls.Server(conn, conf).Handshake()
-			conn.Close()
-		}
-	}()
+	server := httptest.NewTLSServer(nil) // its certificate names 127.0.0.1, as a URL requires
+	defer server.Close()
 	for _, scheme := range []string{"", "rediss://"} {
 		flags := accessFlags{TLS: scheme == "", CACert: filepath.Join(t.TempDir(), "ca")}
-		setupErr := errors.Join(os.Symlink(first.File, flags.CACert), flags.AfterApply())
-		addr, a, err := flags.resolve(scheme+l.Addr().String(), "")
-		if err := errors.Join(setupErr, err, os.Remove(flags.CACert), os.Symlink(second.File, flags.CACert)); err != nil {
+		setupErr := errors.Join(os.Symlink(testnode.NewAuthority(t).File, flags.CACert), flags.AfterApply())
+		addr, a, err := flags.resolve(scheme+server.Listener.Addr().String(), "")
+		if err := errors.Join(setupErr, err); err != nil {
 			t.Fatal(err)
 		}
+		mountSecret(t, flags.CACert, string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})))
 		a.Pin = nil // the server answers no commands
 		poll.Succeeds(t, 20*time.Second, func() error {
 			conn, err := a.Dial(t.Context(), addr)
