@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"net"
 	"os"
 	"syscall"
 	"time"
@@ -14,6 +15,7 @@ import (
 type clusterPreStopCmd struct {
 	target     `embed:""`
 	Pod        string        `required:"" env:"POD_NAME" help:"The name of the node's pod."`
+	Service    string        `required:"" help:"The DNS name of the pods' headless Service."`
 	Wait       time.Duration `default:"5m" help:"How long a pod that will restart waits until the cluster can spare it."`
 	adminFlags `embed:"" set:"timeout=2s"`
 }
@@ -36,7 +38,12 @@ func (c *clusterPreStopCmd) Run(access *accessFlags) error {
 			}
 			return api.StatefulSet(ctx, name)
 		},
-		Node:       func(ctx context.Context) kube.Node { return describePod(client.Node(ctx, addrs[0])) },
+		Node: func(ctx context.Context) kube.Node { return describePod(client.Node(ctx, addrs[0])) },
+		ServiceDeleted: func(ctx context.Context) bool {
+			_, err := net.DefaultResolver.LookupHost(ctx, c.Service)
+			failure, ok := errors.AsType[*net.DNSError](err)
+			return ok && failure.IsNotFound
+		},
 		SafeToStop: func(ctx context.Context) error { return client.SafeToStop(ctx, addrs[0]) },
 	}
 	ctx, stop := interruptible()
@@ -61,14 +68,8 @@ func abortNode() error {
 
 func describePod(state admin.NodeState) kube.Node {
 	fields := state.Fields()
-	node := kube.Node{
+	return kube.Node{
 		Unjoined: fields["cluster_slots_assigned"] == "0", Forgotten: fields["cluster_excluded"] != "",
 		Hung: errors.Is(state.Err, admin.ErrNoAnswer),
 	}
-	for _, p := range state.Peers() {
-		if _, ordinal, ok := kube.SplitPodName(p.Hostname); ok && !p.Failing {
-			node.Running = append(node.Running, ordinal)
-		}
-	}
-	return node
 }

@@ -177,7 +177,7 @@ func TestAvailability(t *testing.T) {
 	pod := all["StatefulSet db"].(*apps.StatefulSet).Spec.Template.Spec
 	node := pod.Containers[0]
 	hook := strings.Join(node.Lifecycle.PreStop.Exec.Command, " ")
-	if hook != "/usr/bin/cairn cluster pre-stop 6379 --user=default --wait=60s" || *pod.TerminationGracePeriodSeconds < 86400 ||
+	if hook != "/usr/bin/cairn cluster pre-stop 6379 --user=default --service=db-nodes.data.svc.cluster.local --wait=60s" || *pod.TerminationGracePeriodSeconds < 86400 ||
 		*node.LivenessProbe.TerminationGracePeriodSeconds != 180 {
 		t.Errorf("preStop is %q, with a grace period of %d s", hook, *pod.TerminationGracePeriodSeconds)
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"net/http"
-	"slices"
 	"time"
 
 	"github.com/cairndb/cairn/engine/wake"
@@ -15,8 +14,6 @@ type Node struct {
 	Unjoined  bool
 	Forgotten bool // removed, but not yet erased
 	Hung      bool
-	// Running lists the ordinals of the members that it does not report as failed.
-	Running []int
 }
 
 const (
@@ -38,7 +35,9 @@ type PreStop struct {
 	Wait        time.Duration
 	StatefulSet func(context.Context) (*StatefulSet, error)
 	Node        func(context.Context) Node
-	SafeToStop  func(context.Context) error
+	// ServiceDeleted reports whether DNS denies that the headless Service exists.
+	ServiceDeleted func(context.Context) bool
+	SafeToStop     func(context.Context) error
 }
 
 // ErrHung means that the node has stopped responding, and may not react to SIGTERM either.
@@ -56,26 +55,21 @@ func (p *PreStop) Run(ctx context.Context) error {
 			responded = time.Now()
 		}
 		current, err := p.StatefulSet(ctx)
-		// An uninstallation deletes the permission too. It differs from other causes in that the
-		// pods which are not held stop.
+		// An uninstallation deletes the permission too. Unlike an expired token, it also deletes the
+		// Service.
 		gone := hasStatus(err, http.StatusNotFound, http.StatusUnauthorized, http.StatusForbidden)
-		switch {
-		case gone && held && slices.ContainsFunc(node.Running, set.keeps):
-			err = nil
-		case node.Hung:
-		case gone && held, hasStatus(err, http.StatusNotFound), err == nil && current.Stopped():
-			return nil // all pods are stopping, so waiting cannot help
-		case gone:
-			err = nil
-		case err == nil:
+		stopping := gone && p.ServiceDeleted(ctx) || err == nil && current.Stopped()
+		if err == nil {
 			set = current
-		case set != nil:
+		} else if gone || set != nil {
 			err = nil
 		}
 		switch {
 		case time.Since(responded) > hangWait:
 			return ErrHung
 		case node.Hung:
+		case stopping: // all pods are stopping, so waiting cannot help
+			return nil
 		case node.Unjoined:
 			return wake.Sleep(ctx, preStopPoll) // lets the reconciler see that the node is empty
 		case node.Forgotten:

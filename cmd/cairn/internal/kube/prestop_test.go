@@ -21,6 +21,7 @@ func statefulSet(wanted, replicas int) *StatefulSet {
 type world struct {
 	set         *StatefulSet
 	api, unsafe error
+	uninstalled bool
 	node        Node
 }
 
@@ -38,9 +39,10 @@ func stopTime(t *testing.T, ordinal int, before, after world) (elapsed time.Dura
 		defer cancel()
 		_ = (&PreStop{
 			Ordinal: ordinal, Wait: 5 * time.Minute,
-			StatefulSet: func(context.Context) (*StatefulSet, error) { return now().set, now().api },
-			Node:        func(context.Context) Node { return now().node },
-			SafeToStop:  func(context.Context) error { return now().unsafe },
+			StatefulSet:    func(context.Context) (*StatefulSet, error) { return now().set, now().api },
+			Node:           func(context.Context) Node { return now().node },
+			ServiceDeleted: func(context.Context) bool { return now().uninstalled },
+			SafeToStop:     func(context.Context) error { return now().unsafe },
 		}).Run(ctx)
 		elapsed = time.Since(start)
 	})
@@ -56,12 +58,12 @@ func TestPreStop(t *testing.T) {
 		"restart":                 {before: world{set: kept}},
 		"unsafe restart":          {before: world{set: kept, unsafe: failure}, minutes: 5},
 		"API unavailable":         {before: world{api: failure}, minutes: 5},
-		"uninstalled":             {before: world{api: &statusError{code: http.StatusNotFound}, unsafe: failure}},
+		"uninstalled":             {before: world{api: &statusError{code: http.StatusNotFound}, uninstalled: true, unsafe: failure}},
 		"all pods stopped":        {before: world{set: statefulSet(4, 0), unsafe: failure}},
 		"drained":                 {world{set: surplus}, world{set: surplus, node: Node{Unjoined: true}}, 60},
 		"removed but not erased":  {world{set: surplus}, world{set: surplus, node: Node{Forgotten: true}}, 60},
-		"uninstalled meanwhile":   {world{set: surplus}, world{api: &statusError{code: http.StatusForbidden}, node: Node{Running: []int{3, 4}}}, 60},
-		"token expires meanwhile": {world{set: surplus}, world{api: &statusError{code: http.StatusUnauthorized}, node: Node{Running: []int{2, 3}}}, 120},
+		"uninstalled meanwhile":   {world{set: surplus}, world{api: &statusError{code: http.StatusForbidden}, uninstalled: true}, 60},
+		"token expires meanwhile": {world{set: surplus}, world{api: &statusError{code: http.StatusUnauthorized}}, 120},
 		"hangs meanwhile":         {world{set: surplus}, world{set: surplus, node: Node{Hung: true}}, 63},
 		"scale-in canceled":       {world{set: surplus}, world{set: kept}, 60},
 		"API fails meanwhile":     {world{set: surplus}, world{api: failure}, 120},

@@ -127,7 +127,7 @@ spec:
           # Delays a restart until the cluster can spare this node, and a scale-in until it is drained.
           lifecycle:
             preStop:
-              exec: {command: [/usr/bin/cairn, cluster, pre-stop, {{ $port }}, --user=default, "--wait={{ int .Values.stopWaitSeconds }}s"]}
+              exec: {command: [/usr/bin/cairn, cluster, pre-stop, {{ $port }}, --user=default, --service={{ include "cairn.domain" . }}, "--wait={{ int .Values.stopWaitSeconds }}s"]}
           {{- with .Values.resources }}
           resources: {{- toYaml . | nindent 12 }}
           {{- end }}

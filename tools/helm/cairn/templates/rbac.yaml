@@ -4,6 +4,8 @@ kind: ServiceAccount
 metadata:
   name: {{ .Release.Name }}-reconciler
   labels: {{- include "cairn.reconcilerLabels" . | nindent 4 }}
+  # Its pull secrets and tokens stay valid in a reinstallation. Until then, it has no permissions.
+  annotations: {helm.sh/resource-policy: keep}
 {{- if dig "create" true (.Values.rbac | default dict) }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
