@@ -9,6 +9,8 @@ package layout
 import (
 	"cmp"
 	"slices"
+
+	"github.com/cairndb/cairn/cmd/cairn/internal/placement"
 )
 
 // Node is a running node.
@@ -131,7 +133,7 @@ func (c *cluster) removable(size int) []Node {
 
 // complete gives a shard the spare node that fits best.
 func (c *cluster) complete(to *shard, size int) Change {
-	spares, cost := c.free.staying, map[string]int{}
+	spares, cost := c.free.staying, map[string]placement.Overlap{}
 	for _, from := range slices.Concat(c.empty, c.serving) {
 		if from.primary.Slots == 0 || len(from.staying) > size {
 			for _, n := range from.replicas() {
@@ -151,7 +153,7 @@ func (c *cluster) complete(to *shard, size int) Change {
 func (c *cluster) grow(missing, size int) Change {
 	for _, s := range slices.Concat(c.serving, c.empty) {
 		if len(s.staying) > size || s.primary.Slots == 0 && len(c.empty) > missing {
-			worst := slices.MaxFunc(s.replicas(), func(a, b Node) int { return overlap(a, s.staying) - overlap(b, s.staying) })
+			worst := slices.MaxFunc(s.replicas(), func(a, b Node) int { return cmp.Compare(overlap(a, s.staying), overlap(b, s.staying)) })
 			return Change{Action: Remove, Nodes: []string{worst.ID}}
 		}
 	}

@@ -1,28 +1,27 @@
 package layout
 
-import "slices"
+import (
+	"slices"
 
-// zoneWeight makes one shared zone worse than any number of shared hosts.
-const zoneWeight = 1000
+	"github.com/cairndb/cairn/cmd/cairn/internal/placement"
+)
+
+func (n Node) place() placement.Member[string] {
+	return placement.Member[string]{Zone: n.Zone, Host: n.Host}
+}
 
 // overlap measures how many of the other nodes would fail together with n.
-func overlap(n Node, nodes []Node) (sum int) {
+func overlap(n Node, nodes []Node) (sum placement.Overlap) {
 	for _, m := range nodes {
-		if m.ID == n.ID {
-			continue
-		}
-		if n.Zone != "" && n.Zone == m.Zone {
-			sum += zoneWeight
-		}
-		if n.Host == m.Host {
-			sum++
+		if m.ID != n.ID {
+			sum += n.place().Overlap(m.place())
 		}
 	}
 	return sum
 }
 
 // gain returns how much less the shard's members overlap if in replaces out.
-func (s *shard) gain(out, in Node) int {
+func (s *shard) gain(out, in Node) placement.Overlap {
 	return overlap(out, s.staying) - overlap(in, s.staying) + overlap(in, []Node{out})
 }
 
