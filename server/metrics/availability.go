@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/cairndb/cairn/cluster"
+	"github.com/cairndb/cairn/replication"
 	"github.com/cairndb/cairn/server/resp"
 )
 
@@ -23,7 +25,7 @@ var (
 const (
 	// maxUnreachablePeers keeps a large outage from creating a quadratic number of series.
 	maxUnreachablePeers = 16
-	// maxLiveLag allows for a few missed acknowledgements, which a replica sends every second.
+	// maxLiveLag allows for late acknowledgements, which an idle replica sends twice a second.
 	maxLiveLag = 5 * time.Second
 )
 
@@ -51,12 +53,25 @@ func (s *scrape) redundancy() {
 	if n.Store.Following() || view.Enabled() && len(view.Self().Slots) == 0 {
 		return
 	}
-	id, live := s.text("cluster_id"), n.Replication.GoodReplicas(maxLiveLag)
-	known, _ := number(s.info["connected_slaves"])
-	if view.Enabled() {
-		known = float64(len(view.Replicas(view.Self().ID)))
-	}
-	s.add(shardReplicas, known, id)
+	id := s.text("cluster_id")
+	known, live := s.countReplicas(view)
+	s.add(shardReplicas, float64(known), id)
 	s.add(liveReplicas, float64(live), id)
 	s.add(tooFewReplicas, boolValue(live < n.Config.ReplicationAcks() || n.Replication.WriteRejection() == resp.ErrNoReplicas), id)
+}
+
+// countReplicas counts a primary's replicas. In a cluster, only members count: a forgotten node can
+// still replicate, but neither acknowledges writes nor is promoted.
+func (s *scrape) countReplicas(view *cluster.View) (known, live int) {
+	links := s.node.Replication.Status().Replicas
+	if !view.Enabled() {
+		return len(links), s.node.Replication.GoodReplicas(maxLiveLag)
+	}
+	members := view.Replicas(view.Self().ID)
+	for _, m := range members {
+		if l := m.Link(links); l != nil && l.State == replication.Online && l.Lag <= maxLiveLag {
+			live++
+		}
+	}
+	return len(members), live
 }

@@ -70,6 +70,8 @@ var (
 	backupConflict = gauge("cairn_backup_conflict", "1 if the backup of this node's shard has conflicting histories, so that a restore must choose one")
 	backupLag      = gauge("cairn_backup_lag_seconds", "Age of the latest restorable point in time; absent if there is none")
 	backupInterval = gauge("cairn_backup_snapshot_interval_seconds", "Value of backup-snapshot-interval; absent unless this node archives its shard")
+	snapshotFails  = gauge("cairn_backup_snapshot_failing", "1 while INFO backup reports a backup_snapshot_error")
+	cleanupFails   = gauge("cairn_backup_cleanup_failing", "1 while INFO backup reports a backup_cleanup_error")
 	latencyBuckets = func() (ends []uint64) { // in ns, matching LATENCY HISTOGRAM
 		for end := uint64(1) << 10; end <= 1<<30; end *= 2 {
 			ends = append(ends, end)
@@ -204,6 +206,8 @@ func (s *scrape) backup() {
 	if now != backup.StateOff {
 		s.add(backupInterval, s.node.Config.BackupSnapshotInterval().Seconds())
 	}
+	s.add(snapshotFails, boolValue(s.text("backup_snapshot_error") != ""))
+	s.add(cleanupFails, boolValue(s.text("backup_cleanup_error") != ""))
 	s.add(backupConflict, boolValue(s.text("backup_conflict") != ""))
 	if ms, ok := number(s.info["backup_lag_ms"]); ok && ms >= 0 {
 		s.add(backupLag, ms/1000)

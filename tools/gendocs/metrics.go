@@ -22,9 +22,8 @@ milliseconds regardless of the size of the data set.
 Names, labels and types match those of redis_exporter wherever the meaning is the same, so its dashboards and alerts
 work. Metrics that are specific to Cairn start with ~cairn_~.
 
-- [~alerts.yml~](../../tools/monitoring/alerts.yml) contains Prometheus alert rules; add it to ~rule_files~. Alerts with
-  ~severity: page~ need immediate attention. ~CairnDown~ matches targets whose job name contains ~cairn~, pods of the
-  Helm chart, and any target that has exported Cairn's metrics in the last day.
+- [~alerts.yml~](../../tools/monitoring/alerts.yml) contains Prometheus alert rules; add it to ~rule_files~. The
+  [monitoring guide](../guides/monitoring.md#alerts) explains each alert, and the metrics of ~cairn cluster status~.
 - [~dashboard.json~](../../tools/monitoring/dashboard.json) is a Grafana dashboard (Dashboards, New, Import).
 
 ~~~

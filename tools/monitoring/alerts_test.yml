@@ -74,3 +74,48 @@ tests:
           - {labels: '{instance="memory", alertname="CairnProxyRejecting"}', value: 1}
           - {labels: '{instance="chart", alertname="CairnDown"}', value: 1}
           - {labels: '{instance="annotated", alertname="CairnDown"}', value: 1}
+  - name: A deployment that disappears alerts, with any kind of discovery
+    interval: 1m
+    input_series:
+      - {series: 'cairn_cluster_info{job="cairn", instance="a", cluster_id="static"}', values: 1x4 stale}
+      - {series: 'cairn_cluster_info{job="cairn", instance="b", cluster_id="remains"}', values: 1x15}
+      - {series: 'cairn_build_info{job="pods", instance="c", app_kubernetes_io_instance="db"}', values: 1x4 stale}
+      - {series: 'cairn_cluster_info{job="pods", instance="c", app_kubernetes_io_instance="db", cluster_id="annotated"}', values: _ 1x3 stale}
+      - {series: 'cairn_cluster_info{job="db-nodes", namespace="n", instance="d", cluster_id="monitored"}', values: 1x4 stale}
+      - {series: 'cairn_build_info{job="standalone", instance="e"}', values: 1x4 stale}
+      - {series: 'cairn_proxy_clients{job="pods", instance="f"}', values: 1x4 stale}
+    promql_expr_test:
+      - expr: count by (alertname, cluster_id) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="CairnAllNodesAbsent", cluster_id="static"}', value: 1}
+          - {labels: '{alertname="CairnAllNodesAbsent", cluster_id="annotated"}', value: 1}
+          - {labels: '{alertname="CairnAllNodesAbsent", cluster_id="monitored"}', value: 1}
+          - {labels: '{alertname="CairnAllNodesAbsent"}', value: 1}
+          - {labels: '{alertname="CairnAllProxiesAbsent"}', value: 1}
+  - name: Forming a cluster, new addresses and a rolling restart do not alert
+    interval: 1m
+    input_series:
+      - {series: 'cairn_build_info{job="pods", instance="old"}', values: 1x4 stale}
+      - {series: 'cairn_cluster_info{job="pods", instance="old", cluster_id="x"}', values: _ 1x3 stale}
+      - {series: 'cairn_cluster_info{job="pods", instance="new", cluster_id="x"}', values: _x6 1x20}
+      - {series: 'cairn_cluster_peer_unreachable{instance="new", peer_id="a"}', values: _x6 1x3 stale}
+      - {series: 'cairn_cluster_peer_unreachable{instance="new", peer_id="b"}', values: _x10 1x3 stale}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (last_over_time(ALERTS{alertstate="firing"}[20m]))
+        eval_time: 20m
+        exp_samples: []
+  - name: Errors page only if they last, and only for Cairn
+    interval: 1m
+    input_series:
+      - {series: 'cairn_build_info{instance="slow"}', values: 1x20}
+      - {series: 'redis_errors_total{instance="slow", err="NOREPLICAS"}', values: 0+5x20}
+      - {series: 'cairn_build_info{instance="restart"}', values: 1x20}
+      - {series: 'redis_errors_total{instance="restart", err="NOREPLICAS"}', values: 0x4 50 90x15}
+      - {series: 'redis_errors_total{instance="restart", err="WRONGTYPE"}', values: 0+5x20}
+      - {series: 'redis_errors_total{instance="redis", err="OOM"}', values: 0+5x20}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (last_over_time(ALERTS{alertstate="firing"}[20m]))
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="CairnWritesFailing", instance="slow"}', value: 1}

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"net/url"
 	"os"
@@ -26,7 +27,7 @@ const (
 	dashboard = "dashboard.json"
 )
 
-// TestMetricsExist checks that a primary, its replica or a proxy exports every metric that the
+// TestMetricsExist checks that a node, a proxy or the status exports every metric that the
 // dashboard and the rules use, and that Prometheus accepts both files.
 func TestMetricsExist(t *testing.T) {
 	testnode.Parallel(t)
@@ -37,6 +38,8 @@ func TestMetricsExist(t *testing.T) {
 			asked[name] = true
 		}
 	}
+	delete(asked, "cairn_cluster_peer_unreachable") // exists only during a fault; see scenarios
+	maps.DeleteFunc(asked, func(name string, _ bool) bool { return strings.HasPrefix(name, "cairn_reconcile_") })
 	if len(asked) < 30 {
 		t.Fatalf("the files use only %d metrics", len(asked))
 	}
@@ -67,8 +70,8 @@ func TestMetricsExist(t *testing.T) {
 	t.Run("prometheus", func(t *testing.T) { scrape(t, targets) })
 }
 
-// startShard starts a primary and its replica with backups enabled, and a proxy. It returns their
-// metrics addresses in that order.
+// startShard starts a primary and its replica with backups enabled, a status exporter and a proxy.
+// It returns their metrics addresses in that order.
 func startShard(t *testing.T) (targets []string) {
 	t.Helper()
 	dir, storage := t.TempDir(), t.TempDir()
@@ -81,6 +84,7 @@ func startShard(t *testing.T) (targets []string) {
 			t.Fatal(err)
 		}
 		n, err := testnode.New(testnode.CairnOptions(testnode.Binary(t), filepath.Join(dir, strconv.Itoa(i)), "--cluster-enabled", "yes",
+			"--availability-zone", "zone", "--cluster-host-label", "host"+strconv.Itoa(i),
 			"--tls-cluster", "yes", "--tls-cert-file", cert, "--tls-key-file", key, "--tls-ca-cert-file", ca.File,
 			"--metrics-address", strconv.Itoa(port), "--backup-url", "file://"+storage, "--backup-recipients", "none", "--backup-log-interval", "1"))
 		if err != nil {
@@ -102,13 +106,9 @@ func startShard(t *testing.T) (targets []string) {
 		return err == nil && !v.IsError()
 	})
 	_, _ = nodes[0].Do("NO-SUCH-COMMAND")
-	port, err := testnode.FreePort()
-	if err != nil {
-		t.Fatal(err)
-	}
-	proxy := fmt.Sprintf("127.0.0.1:%d", port)
+	proxy := freeAddress(t)
 	testnode.StartProxy(t, nodes[0], "--metrics-address", proxy)
-	return append(targets, proxy)
+	return append(targets, startExporter(t, nodes[0]), proxy)
 }
 
 func do(t *testing.T, n *testnode.Node, args ...string) string {
@@ -145,7 +145,7 @@ func get(t *testing.T, address string) string {
 
 // scrape runs a real Prometheus against the nodes and evaluates the dashboard's queries.
 func scrape(t *testing.T, targets []string) {
-	if out, err := exec.Command(testnode.Peer(t, "promtool"), "test", "rules", "alerts_test.yml").CombinedOutput(); err != nil {
+	if out, err := exec.Command(testnode.Peer(t, "promtool"), "test", "rules", "alerts_test.yml", "alerts_hours_test.yml").CombinedOutput(); err != nil {
 		t.Errorf("promtool: %v\n%s", err, out)
 	}
 	dir := t.TempDir()
@@ -158,11 +158,7 @@ func scrape(t *testing.T, targets []string) {
 	if err := os.WriteFile(filepath.Join(dir, "prometheus.yml"), []byte(config), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	port, err := testnode.FreePort()
-	if err != nil {
-		t.Fatal(err)
-	}
-	address := fmt.Sprintf("127.0.0.1:%d", port)
+	address := freeAddress(t)
 	cmd := exec.Command(testnode.Peer(t, "prometheus"), "--config.file="+filepath.Join(dir, "prometheus.yml"),
 		"--storage.tsdb.path="+filepath.Join(dir, "data"), "--web.listen-address="+address, "--log.level=error")
 	testnode.DieWithParent(cmd)
@@ -236,4 +232,13 @@ func expressions(t *testing.T) (all []string) {
 		t.Fatalf("the dashboard has only %d queries", len(all))
 	}
 	return all
+}
+
+func TestEveryAlertIsDocumented(t *testing.T) {
+	manual := read(t, "../../docs/guides/monitoring.md")
+	for _, m := range regexp.MustCompile(`(?s)- alert: (\w+).*?severity: (\w+)`).FindAllStringSubmatch(read(t, rules), -1) {
+		if row := fmt.Sprintf("| `%s` | %s |", m[1], m[2]); !strings.Contains(manual, row) {
+			t.Errorf("monitoring.md lacks the row %s", row)
+		}
+	}
 }

@@ -31,6 +31,7 @@ var (
 	shardAvailable  = gauge("shard_available", "1 if the shard serves requests", "shard")
 	replicas        = gauge("shard_replicas", "Replicas of the shard", "shard")
 	healthyReplicas = gauge("shard_healthy_replicas", "Replicas that are connected, synced and intact", "shard")
+	survivesHost    = gauge("survives_host_loss", "1 if all slots would be served without the host", "host")
 	survivesZone    = gauge("survives_zone_loss", "1 if all slots would be served without the zone", "zone")
 )
 
@@ -94,6 +95,9 @@ func (s *samples) addRedundancy(r *admin.Report) {
 		s.flag(shardAvailable, v.Available, shard)
 		s.count(replicas, v.Replicas, shard)
 		s.count(healthyReplicas, v.HealthyReplicas, shard)
+	}
+	for _, h := range r.Hosts {
+		s.flag(survivesHost, h.Survives, h.Name)
 	}
 	for _, z := range r.Zones {
 		s.flag(survivesZone, z.Survives, z.Name)
