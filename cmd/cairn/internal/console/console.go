@@ -243,6 +243,7 @@ func (c *Console) dial(ctx context.Context, account Account, addr string) (*wire
 		return nil, err
 	}
 	conn := wire.NewConn(&limitedConn{plain.Conn, maxReply})
+	defer conn.CloseOnDone(ctx)()
 	if err := c.prepare(conn, account); err != nil {
 		_ = conn.Close()
 		return nil, err
