@@ -75,6 +75,7 @@ func (f *fixture) attempt(op operation, limit time.Duration) (*Plan, error) {
 		Seed:       f.seed.Addr(), Access: f.access, Timeout: 10 * time.Second, Wait: 30 * time.Second, Logf: f.Logf,
 		Progress: func(string, string, int64) (func(int64), func()) { return func(int64) {}, func() {} },
 	}
+	o.Access.Pin = new(wire.Pin) // as on the command line
 	defer o.Close()
 	p, err := op(f.Context(), o)
 	if err != nil {
