@@ -245,7 +245,7 @@ var clusterDirectives = []*Directive{
 		doc(topicCluster, "The hostname to advertise in addition to the address"),
 	text("cluster-announce-human-nodename", "", Hot|Ignored).checked(nodename),
 	text("cluster-host-label", "", Hot|CairnOnly).checked(hostLabel).
-		doc(topicCluster, "The machine that the node runs on, for spreading shards and voters. Empty means that its IP address identifies the machine"),
+		doc(topicCluster, "The machine that the node runs on, if its IP address does not identify it"),
 	list("cluster-seeds", "", parseSeeds, Hot|CairnOnly).
 		doc(topicCluster, "The nodes to contact to rejoin the cluster after all addresses have changed"),
 	text("cluster-dns-server", "", Hot|CairnOnly).checked(hostPort).
