@@ -96,6 +96,12 @@ func stopRisk(self *NodeState, others []NodeState) error {
 	if shard == "" {
 		shard = me.ID
 	}
+	// A node that answers clients but not the cluster bus can neither vote nor be promoted.
+	for _, peer := range self.Peers() {
+		if peer.Failing {
+			others = slices.DeleteFunc(slices.Clone(others), func(o NodeState) bool { return o.Self().ID == peer.ID })
+		}
+	}
 	var risks []error
 	for _, n := range self.nodes {
 		if n.ID == me.ID || n.ID != shard && n.Primary != shard {
