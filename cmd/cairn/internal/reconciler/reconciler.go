@@ -24,6 +24,10 @@ const (
 	returnWait = 2 * time.Minute
 )
 
+// errRolling means that the cluster is at the goal, but that more pods will restart. A rollout that
+// is stuck has an unavailable pod, which causes another error.
+var errRolling = errors.New("a rolling update is in progress")
+
 // Reconciler executes the plans of an Operator, without asking.
 type Reconciler struct {
 	Operator *lifecycle.Operator
@@ -52,7 +56,7 @@ func (r *Reconciler) Run(ctx context.Context) {
 		goal := r.Goal
 		goal.AwaitLeaving = time.Since(unblocked) < returnWait
 		result, err := r.round(ctx, goal)
-		if r.blocked.Store(err != nil); err == nil {
+		if r.blocked.Store(err != nil && !errors.Is(err, errRolling)); !r.blocked.Load() {
 			unblocked = time.Now()
 		}
 		return result, err
@@ -112,7 +116,7 @@ func (r *Reconciler) plan(ctx context.Context, goal lifecycle.Goal) (*lifecycle.
 	goal.KeepPlacement = goal.KeepPlacement || set.Rolling()
 	p, err := r.Operator.Reconcile(ctx, r.managed(goal))
 	if err == nil && len(p.Steps) == 0 && set.Rolling() {
-		return nil, errors.New("a rolling update is in progress")
+		return nil, errRolling
 	}
 	return p, err
 }
