@@ -24,7 +24,9 @@ const (
 
 // maxPause is the longest time without an acknowledgment that does not count as an outage. It
 // allows for a planned failover, and for a connection attempt to a pod that has just gone.
-func maxPause() time.Duration { return options.Stretch(10 * time.Second) }
+func maxPause() time.Duration { return 5*time.Second + requestTimeout() }
+
+func requestTimeout() time.Duration { return options.Stretch(2 * time.Second) }
 
 // A writer writes to a release continuously, and checks that no acknowledged write is lost.
 type writer struct {
@@ -123,12 +125,19 @@ func (w *writer) check(step string) time.Duration {
 		report += fmt.Sprintf(" (%v)", worst.cause)
 	}
 	w.r.ns.Logf("%s", report)
+	if err := w.r.ns.TakeHookErrors(); err != nil {
+		w.r.ns.Logf("%s: %v", step, err)
+	}
 	return worst.longest
 }
 
-// checkOnline is like check, for a step that must not cause an outage.
+// checkOnline is like check, for a step that must not cause an outage, nor risk one by stopping
+// a pod whose preStop hook has failed.
 func (w *writer) checkOnline(step string) {
 	w.r.t.Helper()
+	if err := w.r.ns.TakeHookErrors(); err != nil {
+		w.r.t.Errorf("%s: %v", step, err)
+	}
 	if outage := w.check(step); outage > maxPause() {
 		w.r.t.Errorf("%s: writes failed for %v, want at most %v", step, outage, maxPause())
 	}
@@ -168,7 +177,7 @@ type session struct {
 }
 
 func (s *session) do(ctx context.Context, command ...string) (wire.Value, error) {
-	client, timeout := s.r.client.Load(), options.Stretch(2*time.Second)
+	client, timeout := s.r.client.Load(), requestTimeout()
 	if s.conn == nil {
 		s.addr = client.Addr
 	}

@@ -163,7 +163,11 @@ func (c *container) stop(running context.Context, p *process, grace time.Duratio
 	ctx, cancel := context.WithTimeout(running, grace)
 	defer cancel()
 	if hook := c.spec.Lifecycle.PreStop; hook != nil {
-		c.logf("preStop hook returned: %v", c.handle(ctx, p, *hook))
+		err := c.handle(ctx, p, *hook)
+		c.logf("preStop hook returned: %v", err)
+		if err != nil {
+			c.pod.ns.addHookError(fmt.Errorf("preStop hook of %s: %w", c.pod.Name, err))
+		}
 	}
 	p.signal(syscall.SIGTERM)
 	sleep(running, 2*time.Second) // the kubelet's minimum, even if the hook used up the grace period

@@ -35,8 +35,9 @@ type Namespace struct {
 
 	secretsDelayed atomic.Bool
 
-	mu   sync.Mutex
-	pods map[string]*Pod // by UID
+	mu      sync.Mutex
+	pods    map[string]*Pod // by UID
+	hookErr error
 }
 
 func namespaceDir(name string) string { return stateDir + "/namespaces/" + name }
@@ -118,6 +119,21 @@ func (n *Namespace) syncPods() {
 		}
 	}
 	n.pods = current
+}
+
+func (n *Namespace) addHookError(err error) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.hookErr = errors.Join(n.hookErr, err)
+}
+
+// TakeHookErrors returns the failures of preStop hooks since the previous call. Kubernetes ignores
+// them, and stops the container anyway.
+func (n *Namespace) TakeHookErrors() (err error) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	err, n.hookErr = n.hookErr, nil
+	return err
 }
 
 // Logf writes to the test's log, and to the namespace's event log.
