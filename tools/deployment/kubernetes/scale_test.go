@@ -98,3 +98,21 @@ func TestScaleInWithKilledPod(t *testing.T) {
 	s.scale(shape{4, 0})
 	s.writer.checkOnline("scale-out")
 }
+
+// A deletion cannot be undone, so the surplus pods must restart, but not all at once.
+func TestCancelScaleIn(t *testing.T) {
+	r, w := deploy(t, shape{2, 2})
+	surplus := r.nodes()[3:]
+	r.upgrade("reconciler.paused=true")
+	r.ns.Must("helm", "upgrade", r.name, chart, "--reuse-values", set("shards=1"))
+	for _, p := range surplus {
+		until(t, p.Name+" is terminating", p.Terminating)
+	}
+	w.checkOnline("paused scale-in")
+	must(t, r.helm("rollback", "1"))
+	for _, p := range surplus {
+		until(t, p.Name+" is replaced", p.Gone)
+	}
+	r.awaitShape(shape{2, 2})
+	w.checkOnline("canceled scale-in")
+}
