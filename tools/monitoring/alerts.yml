@@ -3,7 +3,7 @@
 #
 # Service discovery drops a deleted pod's target, and its successor has another address, so no rule detects absence by
 # instance. A cluster is identified by its cluster_id, and other deployments by whichever of the labels job, namespace
-# and app_kubernetes_io_instance they have.
+# and app_kubernetes_io_instance they have. A Helm release may move to another job.
 groups:
   - name: cairn
     rules:
@@ -38,10 +38,15 @@ groups:
           summary: "Node {{ $labels.peer }} of cluster {{ $labels.cluster_id }} does not respond to the other nodes"
           description: "Start it, or use cairn cluster replace if it is permanently lost. On Kubernetes, check for pending pods."
       - alert: CairnAllNodesAbsent
+        # After a downgrade, working nodes may export no cluster_id.
         expr: >-
-          (last_over_time(cairn:nodes:count{cluster_id!=""}[7d]) unless on (cluster_id) cairn:nodes:count)
+          (last_over_time(cairn:nodes:count{cluster_id!=""}[7d]) unless on (cluster_id) cairn:nodes:count
+          unless on (job, namespace, app_kubernetes_io_instance) (redis_cluster_state == 1
+          and on (job, instance) cairn_build_info unless on (job, instance) cairn_cluster_info
+          unless redis_cluster_known_nodes == 1))
           or on (job, namespace, app_kubernetes_io_instance) (last_over_time(cairn:nodes:count{cluster_id=""}[7d])
-          unless on (job, namespace, app_kubernetes_io_instance) cairn:nodes:count)
+          unless on (job, namespace, app_kubernetes_io_instance) cairn:nodes:count
+          unless on (namespace, app_kubernetes_io_instance) cairn:nodes:count{app_kubernetes_io_instance!=""})
         for: 2m
         labels: {severity: page}
         annotations:
@@ -120,6 +125,7 @@ groups:
           cairn_shard_live_replicas < cairn_shard_replicas
           or (cairn_shard_live_replicas{cluster_id!=""} == 0 and on (cluster_id) cairn_shard_replicas > 0)
           or (cairn_shard_live_replicas{cluster_id=""} == 0 and max_over_time(cairn_shard_live_replicas{cluster_id=""}[1d]) > 0)
+          or (cairn_shard_live_replicas{cluster_id=""} == 0 and on (job, instance) last_over_time(redis_slave_info[1d]))
         for: 10m
         labels: {severity: ticket}
         annotations:
@@ -301,6 +307,7 @@ groups:
         # CairnDown covers the proxies that still have a target.
         expr: >-
           last_over_time(cairn:proxies:count[7d]) unless cairn:proxies:count
+          unless on (namespace, app_kubernetes_io_instance) cairn:proxies:count{app_kubernetes_io_instance!=""}
           unless on (job, namespace, app_kubernetes_io_instance) (up == 0 and on (job, instance) last_over_time(cairn_proxy_clients[1d]))
         for: 2m
         labels: {severity: page}
@@ -329,7 +336,10 @@ groups:
           description: "Check its --max-clients, --memory and --protected-mode, and maxclients on the nodes."
       # The remaining rules need cairn cluster status --metrics-address, or cairn cluster reconcile.
       - alert: CairnStatusUnusable
-        expr: cairn_status_health{state="unusable"} == 1
+        # A reconciler that has not found its cluster yet knows nothing about it.
+        expr: >-
+          cairn_status_health{state="unusable"} == 1
+          unless on (job, instance) (cairn_reconcile_blocked and on (job, instance) max_over_time(cairn_status_up[1d]) == 0)
         for: 5m
         labels: {severity: page}
         annotations:
@@ -367,6 +377,7 @@ groups:
       - alert: CairnStatusAbsent
         expr: >-
           last_over_time(cairn:status_exporters:count[7d]) unless cairn:status_exporters:count
+          unless on (namespace, app_kubernetes_io_instance) cairn:status_exporters:count{app_kubernetes_io_instance!=""}
           or on (job, namespace, app_kubernetes_io_instance) up{app_kubernetes_io_name="cairn-reconciler"} == 0
         for: 15m
         labels: {severity: ticket}

@@ -93,6 +93,36 @@ tests:
           - {labels: '{alertname="CairnAllNodesAbsent", cluster_id="monitored"}', value: 1}
           - {labels: '{alertname="CairnAllNodesAbsent"}', value: 1}
           - {labels: '{alertname="CairnAllProxiesAbsent"}', value: 1}
+  - name: A downgrade, another job and a reconciler that has seen no cluster do not page
+    interval: 1m
+    input_series:
+      - {series: 'cairn_cluster_info{job="downgraded", instance="a", cluster_id="x"}', values: 1x4 stale}
+      - {series: 'cairn_build_info{job="downgraded", instance="a"}', values: 1x30}
+      - {series: 'redis_cluster_state{job="downgraded", instance="a"}', values: 1x30}
+      - {series: 'cairn_build_info{job="pods", instance="b", app_kubernetes_io_instance="db"}', values: 1x4 stale}
+      - {series: 'cairn_build_info{job="db-metrics", instance="b", app_kubernetes_io_instance="db"}', values: _x5 1x25}
+      - {series: 'cairn_proxy_clients{job="pods", instance="c", app_kubernetes_io_instance="db"}', values: 1x4 stale}
+      - {series: 'cairn_proxy_clients{job="db-metrics", instance="c", app_kubernetes_io_instance="db"}', values: _x5 1x25}
+      - {series: 'cairn_status_up{job="pods", instance="d", app_kubernetes_io_instance="db"}', values: 1x4 stale}
+      - {series: 'cairn_status_up{job="db-metrics", instance="d", app_kubernetes_io_instance="db"}', values: _x5 0x25}
+      - {series: 'cairn_status_health{job="db-metrics", instance="d", state="unusable"}', values: _x5 1x25}
+      - {series: 'cairn_reconcile_blocked{job="db-metrics", instance="d"}', values: _x5 1x25}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 28m
+        exp_samples:
+          - {labels: '{alertname="CairnReconcileBlocked"}', value: 1}
+  - name: A promoted standalone replica is the only copy
+    interval: 1m
+    input_series:
+      - {series: 'redis_slave_info{instance="promoted"}', values: 1x4 stale}
+      - {series: 'cairn_shard_live_replicas{instance="promoted"}', values: _x5 0x15}
+      - {series: 'cairn_shard_live_replicas{instance="single"}', values: 0x20}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 18m
+        exp_samples:
+          - {labels: '{alertname="CairnRedundancyLost", instance="promoted"}', value: 1}
   - name: Forming a cluster, new addresses and a rolling restart do not alert
     interval: 1m
     input_series:
