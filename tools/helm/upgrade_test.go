@@ -31,8 +31,8 @@ func TestRenderingIsStateless(t *testing.T) {
 	}
 }
 
-// TestReusedValues renders the chart with the defaults of chart 1.1, as "helm upgrade --reuse-values"
-// does.
+// TestReusedValues renders the chart with the defaults of chart 1.1, as "helm upgrade
+// --reuse-values" does.
 func TestReusedValues(t *testing.T) {
 	dir := t.TempDir()
 	if err := os.CopyFS(dir, os.DirFS("cairn")); err != nil {
@@ -70,8 +70,8 @@ func TestChangesThatRestartNoNode(t *testing.T) {
 	}
 }
 
-// TestTLSMigration checks each stage's ports, and that pods of the previous stage can still read the
-// configuration file.
+// TestTLSMigration checks each stage's ports, and that pods of the previous stage can still read
+// the configuration file.
 func TestTLSMigration(t *testing.T) {
 	conf := render(t, "{}")["Secret db-conf"]
 	for stage, want := range map[string]struct {

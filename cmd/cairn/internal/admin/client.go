@@ -178,8 +178,9 @@ func (a *Client) query(ctx context.Context, answer *NodeState) error {
 	}
 }
 
-// admit discards the state of a node of another cluster. A query changes nothing, so its own replies
-// can serve as the check. That also detects a node that changes clusters under a pooled connection.
+// admit discards the state of a node of another cluster. A query changes nothing, so its own
+// replies can serve as the check. That also detects a node that changes clusters under a pooled
+// connection.
 func (answer *NodeState) admit(pin *wire.Pin) error {
 	err := pin.Admit(answer.Identity())
 	if answer.nonMember = errors.Is(err, wire.ErrNoCluster); err == nil || answer.nonMember {

@@ -17,7 +17,8 @@ func (f *newNode) member() plannedMember { return plannedMember{Node: f, Zone: f
 type shardLayout [][]plannedMember
 
 // assignRoles divides the nodes into shards whose members share zones and hosts as rarely as
-// possible. The result depends on which nodes share a host, but not on the hosts' names or addresses.
+// possible. The result depends on which nodes share a host, but not on the hosts' names or
+// addresses.
 func assignRoles(nodes []*newNode, primaries int) *Creation {
 	initial := layoutByHost
 	if inZones(nodes) {
@@ -56,8 +57,8 @@ func moveMinToFront[E comparable, C cmp.Ordered](s []E, cost func(E) C) {
 	s[0] = best
 }
 
-// layoutByHost picks the primaries from the first nodes of each host, and assigns the other nodes to
-// them round-robin.
+// layoutByHost picks the primaries from the first nodes of each host, and assigns the other nodes
+// to them round-robin.
 func layoutByHost(nodes []*newNode, primaries int) shardLayout {
 	ordered, primariesPerHost := slices.Clone(nodes), map[string]int{}
 	for i := range primaries {

@@ -8,8 +8,8 @@ import (
 )
 
 // Cluster creation can be interrupted at any point, for example if the machine that runs it fails.
-// Running the same command again resumes it. Meanwhile, nodes may have failed over or moved to other
-// hosts, so the roles that they already have take precedence over the plan.
+// Running the same command again resumes it. Meanwhile, nodes may have failed over or moved to
+// other hosts, so the roles that they already have take precedence over the plan.
 
 // resume reconciles the plan with the steps that the nodes have already executed. The error names a
 // node whose state conflicts with the number or size of the shards.

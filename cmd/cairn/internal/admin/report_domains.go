@@ -34,8 +34,8 @@ func (answer *NodeState) Host() string {
 
 func (answer *NodeState) hostLabel() string { return answer.fields["host_label"] }
 
-// checkDomains assesses the loss of each zone and host. It adds no warning, because a cluster in one
-// or two of them may be intended. The report's shards and Raft group must already be filled in.
+// checkDomains assesses the loss of each zone and host. It adds no warning, because a cluster in
+// one or two of them may be intended. The report's shards and Raft group must already be filled in.
 func (a *assessment) checkDomains() {
 	if a.Group == nil {
 		return
@@ -56,7 +56,7 @@ func (a *assessment) checkDomains() {
 	if zoned > 0 && zoned < len(a.byID) {
 		a.Notes = append(a.Notes, "some nodes have no availability-zone: they count as lost together with any zone")
 	}
-	if labeled > 0 && labeled < len(a.byID) {
+	if len(a.Hosts) > 0 && labeled < len(a.byID) {
 		a.Notes = append(a.Notes, "some nodes have no cluster-host-label: each of their IP addresses counts as a separate host")
 	}
 }
@@ -140,7 +140,8 @@ func (s *shardReport) survives(domain string, members map[string]domainMember) b
 	return slices.ContainsFunc(left, func(m domainMember) bool { return m.mayBePrimary && int64(len(left)) > m.replicasNeeded })
 }
 
-// maxListedDomains is the number of zones or hosts above which the text lists only the critical ones.
+// maxListedDomains is the number of zones or hosts above which the text lists only the critical
+// ones.
 const maxListedDomains = 9
 
 func writeDomains(b *strings.Builder, label string, domains []domainReport) {

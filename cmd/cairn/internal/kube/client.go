@@ -1,6 +1,6 @@
-// Package kube connects the reconciler and the nodes' preStop hook to the objects of the Helm chart.
-// It makes a few REST calls itself, because the Kubernetes client libraries would add tens of
-// megabytes to every installation.
+// Package kube connects the reconciler and the nodes' preStop hook to the objects of the Helm
+// chart. It makes a few REST calls itself, because the Kubernetes client libraries would add tens
+// of megabytes to every installation.
 package kube
 
 import (

@@ -83,7 +83,7 @@ func (o *Operator) Reconcile(ctx context.Context, g Goal) (*Plan, error) {
 	return p, nil
 }
 
-// unsettledError is an obstacle that usually passes by itself.
+// unsettledError is an obstacle that is usually transient.
 type unsettledError struct{ error }
 
 func (e unsettledError) Unwrap() error { return e.error }

@@ -83,8 +83,8 @@ func (r *reconciliation) planAddition(ctx context.Context, ids []string, a Addit
 }
 
 // planJoinOnly joins new nodes that differ too much from the others to have a role. That makes them
-// ready, so that a rolling restart can go on to give the others the same settings. If it would not
-// help, planJoinOnly returns the rejection of the role.
+// ready, so that a rolling restart can continue and give the others the same settings. If it would
+// not help, planJoinOnly returns the rejection of the role.
 func (r *reconciliation) planJoinOnly(ctx context.Context, rejection error) (*Plan, error) {
 	if !errors.As(rejection, new(overridableError)) {
 		return nil, rejection

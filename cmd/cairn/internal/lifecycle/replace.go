@@ -53,7 +53,8 @@ func (o *Operator) verifyReplaced(old []*node, n *joiningNode) func(context.Cont
 	return o.verifyMembers(func(v *view) error { return cmp.Or(v.checkRemoved(old), v.checkAdded([]*joiningNode{n})) })
 }
 
-// planReplacement completes a plan in which n succeeds the first of the old members, which all leave.
+// planReplacement completes a plan in which n succeeds the first of the old members, which all
+// leave.
 func (o *Operator) planReplacement(ctx context.Context, p *Plan, v *view, old []*node, n *joiningNode) (*Plan, error) {
 	p.verify = o.verifyReplaced(old, n)
 	if err := o.planSuccession(ctx, p, v, old[0], n); err != nil {

@@ -21,7 +21,8 @@ type survey struct {
 	seed *admin.NodeState
 }
 
-// surveyNodes queries the listed nodes, and checks that they are distinct and in at most one cluster.
+// surveyNodes queries the listed nodes, and checks that they are distinct and in at most one
+// cluster.
 func (o *Operator) surveyNodes(ctx context.Context, g Goal) (*survey, error) {
 	s := &survey{listed: make([]*admin.NodeState, len(g.Nodes))}
 	s.wanted = s.listed[:g.Size()]

@@ -291,8 +291,8 @@ func (v *view) checkQuorum() error {
 	return nil
 }
 
-// checkEnoughVoters returns an error if the Raft group has yet to add the voters that let it survive
-// a failure.
+// checkEnoughVoters returns an error if the Raft group has yet to add the voters that let it
+// survive a failure.
 func (v *view) checkEnoughVoters() error {
 	if voters := len(v.voters()); voters < minVoters && len(v.filter((*node).live)) >= minVoters {
 		return fmt.Errorf("the Raft group has only %d of %d voters", voters, minVoters)
