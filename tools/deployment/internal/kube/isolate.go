@@ -24,7 +24,7 @@ const (
 const stateDir = "/run"
 
 func init() {
-	// This keeps inNamespaces off the main thread, which the runtime cannot discard.
+	// This keeps inNamespaces off the main thread, whose namespaces /proc/self shows.
 	runtime.LockOSThread()
 	if os.Args[0] == roleContainer {
 		fmt.Fprintln(os.Stderr, "failed to start the container:", enterContainer(os.Args[1]))
@@ -73,23 +73,32 @@ func mountPrivateDirs() error {
 	return errors.Join(unix.Mount("proc", "/proc", "proc", 0, ""), unix.Mount("tmpfs", stateDir, "tmpfs", 0, "size=16g,mode=755"))
 }
 
-// inNamespaces calls fn on a thread that has joined the namespaces at the given paths. Processes
-// that fn starts inherit them.
+// inNamespaces calls fn on a thread that has joined the network, UTS or PID namespaces at the given
+// paths. Processes that fn starts inherit them.
 func inNamespaces(fn func() error, paths ...string) error {
-	result := make(chan error)
-	go func() {
-		runtime.LockOSThread() // never unlocked, so the thread ends with the goroutine
-		for _, path := range paths {
-			file, err := os.Open(path)
-			if err == nil {
-				err = errors.Join(unix.Setns(int(file.Fd()), 0), file.Close())
-			}
-			if err != nil {
-				result <- err
-				return
-			}
+	runtime.LockOSThread()
+	defer func() {
+		// Discarding the thread instead would kill the processes that it has started with Pdeathsig.
+		if err := join("/proc/self/ns/net", "/proc/self/ns/uts", "/proc/self/ns/pid"); err != nil {
+			panic(err)
 		}
-		result <- fn()
+		runtime.UnlockOSThread()
 	}()
-	return <-result
+	if err := join(paths...); err != nil {
+		return err
+	}
+	return fn()
+}
+
+func join(paths ...string) error {
+	for _, path := range paths {
+		file, err := os.Open(path)
+		if err != nil {
+			return err
+		}
+		if err := errors.Join(unix.Setns(int(file.Fd()), 0), file.Close()); err != nil {
+			return fmt.Errorf("joining %s: %w", path, err)
+		}
+	}
+	return nil
 }

@@ -212,7 +212,14 @@ func (n *Namespace) StartServer(program string, args ...string) {
 	if err := cmd.Start(); err != nil {
 		n.t.Fatal(err)
 	}
-	n.t.Cleanup(func() { _ = cmd.Wait() })
+	var exited sync.WaitGroup
+	n.t.Cleanup(exited.Wait)
+	exited.Go(func() {
+		if err := cmd.Wait(); n.ctx.Err() == nil {
+			text, _ := os.ReadFile(output.Name())
+			n.t.Errorf("%s exited (%v):\n%s", program, err, text)
+		}
+	})
 }
 
 // SetSecret creates or replaces a Secret.
