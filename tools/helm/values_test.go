@@ -17,6 +17,7 @@ func TestMemory(t *testing.T) {
 		"resources: {requests: {memory: 4294967296}}": "4096mb",
 		"resources: {requests: {memory: 100M}}":       "256mb",
 		"resources: {limits: {memory: 8Gi}}":          "",
+		"config: null":                                "1024mb",
 		"config: total-memory 8gb":                    "",
 	} {
 		if _, got, _ := strings.Cut(render(t, values).nodeArgs(), "--total-memory "); got != want {
@@ -30,6 +31,9 @@ func TestInvalidValues(t *testing.T) {
 		"password: 48151623":                         "password: Helm would change",
 		"busSecret: 1000000":                         "busSecret: Helm would change",
 		"image: {tag: 20270101}":                     "image.tag: Helm would change",
+		"drainSeconds: 1h":                           "drainSeconds",
+		"image: {pullSecrets: [{name: a}]}":          "pullSecrets",
+		"backup: {recipients: [a, b]}":               "recipients",
 		"shards: 0":                                  "shards",
 		"storage: {resize: large}":                   "resize",
 		"tls: {migration: listen}":                   "needs tls.secretName",
@@ -73,6 +77,14 @@ func TestPermissionsNameTheirObjects(t *testing.T) {
 	for _, rule := range slices.Concat(all["Role db-reconciler"].(*rbac.Role).Rules, all["Role db-nodes"].(*rbac.Role).Rules) {
 		if len(rule.ResourceNames) == 0 || slices.Contains(rule.Resources, "secrets") {
 			t.Errorf("the rule is too broad: %v", &rule)
+		}
+	}
+}
+
+func TestInvalidReleaseNames(t *testing.T) {
+	for _, name := range []string{"my.db", strings.Repeat("a", 53)} {
+		if _, err := helm(t, parseValues(t, "{}"), "template", name, "cairn"); err == nil || !strings.Contains(err.Error(), "at most 52") {
+			t.Errorf("%s: %v", name, err)
 		}
 	}
 }

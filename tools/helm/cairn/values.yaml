@@ -13,7 +13,7 @@ image:
   pullSecrets: [] # names of Secrets
 
 # Clients and replicas authenticate with the password. Only the nodes use the cluster bus secret.
-# Set both, or name an existing Secret with the keys "password" and "bus-secret".
+# Set both, in quotes, or name an existing Secret with the keys "password" and "bus-secret".
 password: ""
 busSecret: ""
 existingSecret: ""

@@ -61,7 +61,6 @@ func TestVotersSpreadOverHosts(t *testing.T) {
 				do(t, n, "CONFIG", "SET", "cluster-host-label", hosts[i:i+1])
 			}
 		}
-		label("a")
 		awaitReport(t, s, nodes[0], `"some nodes have no cluster-host-label`, 1)
 		label("aaaaaa")
 		awaitReport(t, s, nodes[0], `"hosts":[{"name":"a","nodes":6,"voters":5,"survives_loss":false,`+

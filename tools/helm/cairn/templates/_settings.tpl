@@ -77,6 +77,6 @@ port: "0"
 {{- /* Converts a Kubernetes quantity. */ -}}
 {{- define "cairn.bytes" -}}
 {{- $unit := toString . | regexFind "[a-zA-Z]*$" }}
-{{- $units := dict "" 1 "k" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 "Ki" 1024 "Mi" 1048576 "Gi" 1073741824 "Ti" 1099511627776 }}
+{{- $units := dict "m" 1e-3 "" 1 "k" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 "Ki" 1024 "Mi" 1048576 "Gi" 1073741824 "Ti" 1099511627776 }}
 {{- mulf (toString . | trimSuffix $unit) (get $units $unit) | int64 }}
 {{- end }}

@@ -8,6 +8,9 @@
 {{- if and .Chart.AppVersion (not (hasKey .Values "extraVolumeMounts")) (ne (toString .Values.image.tag) .Chart.AppVersion) }}
 {{- fail (printf "image.tag: --reuse-values has kept an image that may be too old for this chart: set image.tag=%s, or use --reset-then-reuse-values" .Chart.AppVersion) }}
 {{- end }}
+{{- if not (regexMatch "^[a-z0-9-]{1,52}$" .Release.Name) }}
+{{- fail "the release's name is part of DNS names and labels: use at most 52 characters, and no dots" }}
+{{- end }}
 {{- if and .Values.tls.migration (not .Values.tls.secretName) }}
 {{- fail "tls.migration needs tls.secretName" }}
 {{- end }}

@@ -42,4 +42,4 @@ stringData:
     backup-url {{ .Values.backup.url | quote }}
     backup-recipients {{ .Values.backup.recipients | quote }}
     {{- end }}
-    {{- .Values.config | nindent 4 }}
+    {{- .Values.config | default "" | nindent 4 }}
