@@ -88,3 +88,12 @@ func TestInvalidReleaseNames(t *testing.T) {
 		}
 	}
 }
+
+// TestReconcilerFlags checks that a flag replaces the chart's default: cairn rejects a repeated
+// one.
+func TestReconcilerFlags(t *testing.T) {
+	args := render(t, "reconciler: {flags: [--wait=5m]}").reconciler().Spec.Containers[0].Args
+	if text := strings.Join(args, " "); strings.Count(text, "--wait") != 1 || !strings.Contains(text, "--timeout") {
+		t.Errorf("the reconciler runs %s", text)
+	}
+}

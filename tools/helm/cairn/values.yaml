@@ -1,6 +1,7 @@
 # The number of shards, and of replicas per shard. An upgrade that changes them adds or removes nodes; see
 # docs/guides/kubernetes.md. With two or more replicas, a write is acknowledged only when a replica has it.
 # With one, that would block writes whenever a pod is down, so replication is asynchronous.
+# Automatic failover needs at least three pods.
 shards: 1
 replicas: 2
 

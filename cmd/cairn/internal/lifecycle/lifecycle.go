@@ -43,7 +43,7 @@ type Operator struct {
 
 	seeds []string // the nodes through which to inspect the cluster; Seed if empty
 	pool  remote.Pool
-	// reconciling is set by Reconcile, which must also add nodes during a rolling upgrade.
+	// reconciling is set by Reconcile, which has no operator to prepare the nodes that it adds.
 	reconciling bool
 }
 

@@ -264,7 +264,9 @@ func (r *reconciliation) awaitMembers(context.Context) (*Plan, error) {
 			return nil, unsettled(fmt.Errorf("%s is migrating slots", m))
 		}
 	}
-	return nil, unsettled(r.v.checkSettled())
+	p := newPlan()
+	r.v.checkNoOpenSlot(p)
+	return nil, cmp.Or(errors.Join(p.problems...), unsettled(r.v.checkSettled()))
 }
 
 // partlyForgotten reports whether the removal of a running member has begun.

@@ -15,6 +15,9 @@ import (
 
 // This file has the stages of Reconcile that change the numbers and places of shards and replicas.
 
+// balanceBy is the only quantity that can always be balanced: one hash tag may have most keys.
+const balanceBy = "slots"
+
 // layoutNodes describes the wanted nodes in order, and then the leaving members.
 func (r *reconciliation) layoutNodes() (nodes []layout.Node) {
 	states := slices.Clone(r.wanted)
@@ -44,13 +47,12 @@ func (r *reconciliation) planResize(ctx context.Context) (*Plan, error) {
 	case c.Action == layout.Drain:
 		drained := r.members(c.Nodes)
 		p := r.newPlan("No slots remain on %s.", list(drained))
-		r.v.checkNoOpenSlot(p)
 		r.planDrain(ctx, p, r.v, drained, nil)
 		return p.checked()
 	case c.Action == layout.Remove:
 		return r.planDeparture(ctx, r.members(c.Nodes))
 	case c.Action == layout.AddShards:
-		return r.planAddition(ctx, c.Nodes, Addition{Replicas: r.goal.Replicas, By: "keys"})
+		return r.planAddition(ctx, c.Nodes, Addition{Replicas: r.goal.Replicas, By: balanceBy})
 	case c.Action == layout.Replicate && r.hasNoRole(c.Nodes[0]):
 		return r.planAddition(ctx, c.Nodes, Addition{AsReplicas: true, ReplicaOf: r.v.byID(c.Primary).state.Addr})
 	case c.Action == layout.Replicate:
@@ -193,12 +195,11 @@ func (r *reconciliation) planBalance(ctx context.Context) (*Plan, error) {
 		return nil, nil
 	}
 	p := r.newPlan("The shards are balanced.")
-	if !r.preview(ctx, p, r.rebalance(r.v, "keys", r.goal.Tolerance)) {
+	if !r.preview(ctx, p, r.rebalance(r.v, balanceBy, r.goal.Tolerance)) {
 		return nil, nil
 	}
-	r.v.checkNoOpenSlot(p)
-	p.step("rebalance", r.v.base.Addr, "Move slots until the shards are balanced by keys", func(ctx context.Context) error {
-		return r.migrate(ctx, p, func(v *view) (*admin.Rebalance, error) { return r.rebalance(v, "keys", r.goal.Tolerance), nil })
+	p.step("rebalance", r.v.base.Addr, "Move slots until the shards have equally many", func(ctx context.Context) error {
+		return r.migrate(ctx, p, func(v *view) (*admin.Rebalance, error) { return r.rebalance(v, balanceBy, r.goal.Tolerance), nil })
 	})
 	return p.checked()
 }

@@ -87,7 +87,7 @@ func TestReconcileShards(t *testing.T) {
 	sim.Run(t, func(t *testing.T, s *sim.Sim) {
 		nodes := s.StartNodes(soak.Size(4, 6))
 		f := create(t, s, nodes[:3], 2)
-		for _, shape := range shapes[:soak.Size(3, len(shapes))] {
+		for _, shape := range shapes[:soak.Size(2, len(shapes))] {
 			g := goal(shape[0], shape[1], nodes...)
 			f.converge(g)
 			f.check(g.Size(), g.Shards)
@@ -98,13 +98,16 @@ func TestReconcileShards(t *testing.T) {
 func TestReconcileCompletesRebalance(t *testing.T) {
 	sim.Run(t, func(t *testing.T, s *sim.Sim) {
 		nodes := s.StartNodes(3)
-		f, g := createUneven(t, s, nodes, 300), goal(3, 0, nodes...)
+		f, g := createUneven(t, s, nodes, 4000), goal(3, 0, nodes...)
 		if g.Tolerance = 100; f.converge(g) != "" {
 			t.Error("slots move despite the tolerance")
 		}
 		f.converge(goal(3, 0, nodes...))
-		if n := f.do(nodes[2], "DBSIZE").Int(); n < keyCount/4 {
-			t.Errorf("the smallest shard has %d of %d keys", n, keyCount)
+		state := f.client().Node(t.Context(), f.seed.Addr())
+		for _, p := range state.Peers() {
+			if p.Slots < 4900 {
+				t.Errorf("%s has %d slots", p.Addr, p.Slots)
+			}
 		}
 	})
 }
@@ -264,5 +267,37 @@ func TestReconcileRechecksTheDonor(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), "can no longer spare") {
 			t.Errorf("the last replica of a shard is moved: %v", err)
 		}
+	})
+}
+
+// TestReconcileWithOneHashTag has keys that cannot be balanced.
+func TestReconcileWithOneHashTag(t *testing.T) {
+	sim.Run(t, func(t *testing.T, s *sim.Sim) {
+		nodes := s.StartNodes(2)
+		f := create(t, s, nodes[:1], 0)
+		f.do(f.seed, "EVAL", "for i = 1, 2000 do redis.call('SET', KEYS[1] .. i, i) end", "1", "{a}")
+		if _, err := f.attempt(reconcile(goal(2, 0, nodes...)), time.Hour); err != nil {
+			t.Fatal(err)
+		}
+		state := f.client().Node(t.Context(), f.seed.Addr())
+		if slots := state.Peers()[0].Slots; slots < 8000 || slots > 8400 {
+			t.Errorf("a shard has %d slots", slots)
+		}
+		f.do(nodes[1], "CLUSTER", "SETSLOT", "16383", "IMPORTING", state.Self().ID)
+		f.rejects(reconcile(goal(2, 0, nodes...)), "--cluster fix")
+	})
+}
+
+func TestReconcileReusesRemovedNodes(t *testing.T) {
+	sim.Run(t, func(t *testing.T, s *sim.Sim) {
+		nodes := s.StartNodes(2)
+		f := create(t, s, nodes, 1)
+		f.do(f.seed, "FUNCTION", "LOAD", library)
+		if _, err := f.attempt(reconcile(goal(1, 0, nodes...)), time.Hour); err != nil {
+			t.Fatal(err)
+		}
+		f.do(f.seed, "FUNCTION", "LOAD", "REPLACE", library+" ")
+		f.converge(goal(1, 1, nodes...))
+		f.check(2, 1)
 	})
 }

@@ -328,7 +328,11 @@ func (o *Operator) evict(ctx context.Context, planned *node, leaving []*node) er
 	if err != nil || !planned.live() {
 		return err
 	}
-	return o.reset(ctx, planned)
+	if err := o.reset(ctx, planned); err != nil || !o.reconciling {
+		return err
+	}
+	// The node may be wanted again, and its libraries would be outdated by then.
+	return o.send(ctx, planned.state.Addr, "FUNCTION", "FLUSH")
 }
 
 // release returns nil once the cluster no longer depends on a node. It moves the replicas of a

@@ -47,10 +47,12 @@ spec:
             - --volume-size={{ . }}
             {{- end }}
             - --metrics-address=:{{ .Values.metrics.port }}
-            # With a user name, the login also succeeds if config removes the password.
-            - --user=default
-            - --timeout=10s
-            - --wait=1m
+            {{- /* With a user name, the login also succeeds if config removes the password. */}}
+            {{- range $flag, $value := dict "--user" "default" "--timeout" "10s" "--wait" "1m" }}
+            {{- if not (contains $flag (join " " $reconciler.flags)) }}
+            - {{ $flag }}={{ $value }}
+            {{- end }}
+            {{- end }}
             - --watch
             - --yes
             {{- range $reconciler.flags }}
