@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -22,6 +23,7 @@ type clusterRestoreCmd struct {
 	Identity   []string      `allowempty:"" placeholder:"FILE" type:"path" help:"File with the private key, if the backup is encrypted."`
 	TTL        string        `name:"ttl" enum:"keep,shift,none" default:"keep" help:"How to restore TTLs: keep, shift or none, as in cairn restore."`
 	Branch     []string      `allowempty:"" placeholder:"ID" help:"The history to restore, if a shard has several (see backup list). Repeatable."`
+	ConfigFile string        `name:"cluster-config-file" default:"nodes.conf" help:"The server's cluster-config-file."`
 	Finished   bool          `env:"CAIRN_RESTORE_FINISHED" help:"Restore nothing, because the cluster has been formed. Otherwise, the loss of all data directories repeats the restore."`
 	Wait       time.Duration `default:"6m" help:"How long another node may be unreachable."`
 	adminFlags `embed:"" set:"timeout=5s"`
@@ -53,6 +55,9 @@ func (c *clusterRestoreCmd) Run(out *output, access *accessFlags) error {
 	case c.Wait <= 0:
 		return usageError("--wait %v: must be positive", c.Wait)
 	}
+	if !filepath.IsAbs(c.ConfigFile) {
+		c.ConfigFile = filepath.Join(c.Dir, c.ConfigFile)
+	}
 	client, addrs, err := c.connect(access, c.Nodes...)
 	if err != nil {
 		return err
@@ -65,7 +70,8 @@ func (c *clusterRestoreCmd) Run(out *output, access *accessFlags) error {
 			URL: c.URL, At: c.At, Branch: strings.Join(c.Branch, ","), TTL: backup.TTL(c.TTL),
 			Command: shell.Command(os.Args), Stdout: out.stdout, Stderr: out.stderr,
 		},
-		Identities: c.Identity, Dir: c.Dir, Nodes: addrs, Index: index, Shards: c.Shards, Client: client, Wait: c.Wait,
+		Identities: c.Identity, Dir: c.Dir, ConfigFile: c.ConfigFile,
+		Nodes: addrs, Index: index, Shards: c.Shards, Client: client, Wait: c.Wait,
 	}
 	return restoreError(restore.Explain(member.Prepare(ctx)))
 }

@@ -27,7 +27,8 @@ func TestClusterRestore(t *testing.T) {
 	var nodes []*testnode.Node
 	var addrs []string
 	for range 4 {
-		n, err := testnode.New(testnode.CairnOptions(testnode.Binary(t), filepath.Join(t.TempDir(), "node"), "--cluster-enabled", "yes", "--cluster-node-timeout", testnode.NodeTimeout))
+		n, err := testnode.New(testnode.CairnOptions(testnode.Binary(t), filepath.Join(t.TempDir(), "node"),
+			"--cluster-enabled", "yes", "--cluster-config-file", "own.conf", "--cluster-node-timeout", testnode.NodeTimeout))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -62,7 +63,7 @@ func TestClusterRestore(t *testing.T) {
 	var pods errgroup.Group
 	for i, n := range nodes {
 		pods.Go(func() error {
-			if code, _, stderr := runCommand(command(url, n.Dir, i, "--at=", "--wait=1m")...); code != exitOK {
+			if code, _, stderr := runCommand(command(url, n.Dir, i, "--at=", "--cluster-config-file=own.conf", "--wait=1m")...); code != exitOK {
 				return fmt.Errorf("node %d: exit code %d: %s", i, code, stderr)
 			}
 			return n.Start()
@@ -74,18 +75,21 @@ func TestClusterRestore(t *testing.T) {
 	if v := do(t, nodes[0].Port, "GET", "b"); v.Code() != "CLUSTERDOWN" {
 		t.Errorf("before the nodes are joined: got %v, want CLUSTERDOWN", v)
 	}
-	reconcile := func(code int, addrs []string) string {
+	reconcile := func(code int, args ...string) string {
 		t.Helper()
-		return cairn(t, code, append([]string{"cluster", "reconcile", "--restored", "--shards=2", "--replicas=0", "--yes"}, addrs...)...)
+		return cairn(t, code, append([]string{"cluster", "reconcile", "--restored", "--shards=2", "--yes"}, args...)...)
 	}
-	if out := reconcile(exitFailure, addrs[2:]); !strings.Contains(out, "no node owns slot 0") {
+	if out := reconcile(exitFailure, addrs[2], addrs[3], "--replicas=0"); !strings.Contains(out, "no node owns slot 0") {
 		t.Errorf("with empty nodes: %s", out)
 	}
 	eventually(t, nodes[2], "CLUSTER", "ADDSLOTS", "0")
-	if out := reconcile(exitFailure, addrs); !strings.Contains(out, "own slot 0") {
+	if out := reconcile(exitFailure, append(addrs, "--replicas=1")...); !strings.Contains(out, "own slot 0") {
 		t.Errorf("with two owners of a slot: %s", out)
 	}
-	reconcile(exitOK, addrs[:2])
+	if out := reconcile(exitFailure, addrs[0], addrs[1], "--replicas=0", "--separate-zones"); !strings.Contains(out, "no availability-zone") {
+		t.Errorf("without zones: %s", out)
+	}
+	reconcile(exitOK, addrs[0], addrs[1], "--replicas=0")
 	restored := clusterClient(t, addrs[0])
 	for i := range keys {
 		if got, err := restored.Get(t.Context(), fmt.Sprint("key", i)).Result(); got != "restored" {

@@ -2,6 +2,7 @@ package backup
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/cairndb/cairn/replication/backup/bucket"
@@ -71,7 +72,7 @@ func (w *headWriter) write(ctx context.Context, b bucket.Bucket, h repo.Head) (t
 
 // updateFirst copies a head that has been put to the term's first object, if it has something that
 // earlier releases cannot infer from the pieces: a hole, the retention period, or the final time of
-// the term. This release does not depend on the copy, so a failure only ends the updates.
+// the term. This release does not depend on the copy, so a failure is not reported.
 func (w *headWriter) updateFirst(ctx context.Context, b bucket.Bucket, h repo.Head, final bool) {
 	changed := final || len(h.Holes) != len(w.first.Holes) || h.Keep != w.first.Keep
 	if w.ref.Sequence == 0 || !changed || w.firstUpdates >= maxFirstUpdates {
@@ -79,12 +80,13 @@ func (w *headWriter) updateFirst(ctx context.Context, b bucket.Bucket, h repo.He
 	}
 	ctx, cancel := context.WithTimeout(ctx, lagTolerance)
 	defer cancel()
-	if repo.Put(ctx, b, &h) != nil {
+	w.firstUpdates++ // even a failed request may have created a version
+	switch err := repo.Put(ctx, b, &h); {
+	case err == nil:
+		w.first = h
+	case errors.Is(err, bucket.ErrRejected), errors.Is(err, bucket.ErrDenied):
 		w.firstUpdates = maxFirstUpdates
-		return
 	}
-	w.first = h
-	w.firstUpdates++
 }
 
 // pins reports whether a piece must keep starting at an offset. Members that run an earlier release

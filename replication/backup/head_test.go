@@ -97,3 +97,17 @@ func TestEarlierReleasesFindTheEnd(t *testing.T) {
 		t.Errorf("after a shutdown: got %+v, %v, want offset %d", head, err, end)
 	}
 }
+
+func TestFirstHeadGetsAHoleAfterAnOutage(t *testing.T) {
+	t.Parallel()
+	b := buckettest.New(memory())
+	w := headWriter{ref: repo.HeadRef{Sequence: 1}}
+	h := repo.Head{Line: newID(), Position: repo.Position{Terms: repo.Terms{{ID: newID()}}}, Holes: []repo.Hole{{To: 1}}}
+	for _, err := range []error{errUnreachable, nil} {
+		b.FailAll(err)
+		w.updateFirst(t.Context(), b, h, false)
+	}
+	if got, err := repo.GetHead(t.Context(), b, h.Ref()); err != nil || len(got.Holes) != 1 {
+		t.Errorf("got %+v, %v", got, err)
+	}
+}

@@ -11,7 +11,7 @@ import (
 
 func TestRestore(t *testing.T) {
 	values := map[string]any{
-		"password": "p", "busSecret": "s", "replicas": 1,
+		"password": "p", "busSecret": "s", "replicas": 1, "config": "cluster-config-file 'Own.conf'",
 		"restore": map[string]any{"url": "s3://bucket/old?region=r", "identity": "key", "credentials": "keys"},
 	}
 	before, err := decode(t, values)
@@ -29,7 +29,8 @@ func TestRestore(t *testing.T) {
 		args = strings.ReplaceAll(args, "$("+name+")", value)
 	}
 	args = strings.ReplaceAll(args, ".db-nodes.data.svc.cluster.local:6379", "")
-	if !strings.Contains(args, "old?region=r /var/lib/cairn --nodes=db-0,db-1 --self=$(POD_NAME) --shards=1 --at= --branch= --ttl=keep") {
+	if !strings.Contains(args, "old?region=r /var/lib/cairn --nodes=db-0,db-1 --self=$(POD_NAME) --shards=1 --at= --branch= --ttl=keep") ||
+		!strings.Contains(args, "--cluster-config-file=Own.conf ") {
 		t.Errorf("the init container runs %s", args)
 	}
 	if !slices.Contains(before.reconciler().Spec.Containers[0].Args, "--restored") {

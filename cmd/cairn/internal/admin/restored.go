@@ -31,8 +31,9 @@ func (answer *NodeState) Stage() Stage {
 
 // PlanRestoredJoin plans a cluster of those nodes that own slots, as "cairn cluster restore" leaves
 // them. It fails unless each slot has exactly one owner, because a node would erase the slots that
-// it loses to another.
-func (a *Client) PlanRestoredJoin(ctx context.Context, addrs []string) (*Creation, error) {
+// it loses to another. With separateZones, the other nodes must be able to complete the shards
+// without sharing a zone.
+func (a *Client) PlanRestoredJoin(ctx context.Context, addrs []string, separateZones bool) (*Creation, error) {
 	nodes := make([]*newNode, len(addrs))
 	for i, addr := range addrs {
 		nodes[i] = &newNode{addr: addr}
@@ -51,7 +52,15 @@ func (a *Client) PlanRestoredJoin(ctx context.Context, addrs []string) (*Creatio
 		}
 	}
 	if err := checkPartition(owners); err != nil {
-		return nil, err
+		return nil, fmt.Errorf("the nodes do not hold one restored backup: %w", err)
+	}
+	if separateZones {
+		for i, f := range nodes {
+			nodes[i] = new(*f) // assignRoles modifies them
+		}
+		if err := assignRoles(nodes, len(owners)).CheckZones(); err != nil {
+			return nil, err
+		}
 	}
 	return &Creation{nodes: owners, primaries: len(owners)}, nil
 }

@@ -95,3 +95,16 @@ func TestGuardTLS(t *testing.T) {
 		t.Errorf("a leftover stage is not blocked: %v", err)
 	}
 }
+
+func TestFinishRestoreWritesOnlyAMissingMarker(t *testing.T) {
+	const marked = `{"data":{"CAIRN_RESTORE_FINISHED":"true"}}`
+	for current, want := range map[string]string{"{}": "PATCH db-restore " + marked, marked: ""} {
+		c, changes := serve(t, map[string]string{"db-restore": current})
+		set := new(StatefulSet)
+		set.Metadata.Name = "db"
+		err := c.FinishRestore(t.Context(), set)
+		if got := strings.Join(changes(), ""); err != nil || got != want {
+			t.Errorf("got %q, %v, want %q", got, err, want)
+		}
+	}
+}

@@ -8,9 +8,9 @@ import (
 // planRestoredJoin plans a cluster of the restored primaries. Later plans add the empty nodes.
 func (r *reconciliation) planRestoredJoin(ctx context.Context) (*Plan, error) {
 	client := r.unpinnedClient()
-	creation, err := client.PlanRestoredJoin(ctx, r.goal.Nodes)
+	creation, err := client.PlanRestoredJoin(ctx, r.goal.Nodes[:r.goal.Size()], r.goal.SeparateZones)
 	if err != nil {
-		return nil, fmt.Errorf("no cluster is formed, because the nodes do not hold one restored backup: %w", err)
+		return nil, fmt.Errorf("no cluster is formed: %w", err)
 	}
 	p := r.newPlan("The restored cluster is formed, and all slots are served.")
 	p.step("create", r.goal.Nodes[0], "Form a cluster from the restored nodes", func(ctx context.Context) error {

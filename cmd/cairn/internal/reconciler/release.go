@@ -22,9 +22,8 @@ type Release struct {
 	// Observer inspects the cluster while the reconciler's Operator is busy.
 	Observer *lifecycle.Operator
 
-	current         atomic.Bool // the pods and volumes are at the goal
-	guarded         bool
-	restoreFinished bool
+	current atomic.Bool // the pods and volumes are at the goal
+	guarded bool
 }
 
 // statefulSet returns the StatefulSet, or an error if the reconciler must not act on it.
@@ -95,9 +94,8 @@ func (r *Reconciler) maintainRelease(ctx context.Context) (result string, err er
 			r.Log.Info("growing volumes", "claims", grown, "size", release.VolumeSize)
 		}
 	}
-	if r.Goal.Restored && release.Observer.Access.Pin.Bound() && !release.restoreFinished {
-		problem := release.API.FinishRestore(ctx, set)
-		release.restoreFinished, err = problem == nil, errors.Join(err, problem)
+	if r.Goal.Restored && release.Observer.Access.Pin.Bound() { // in every round, because an upgrade can undo it
+		err = errors.Join(err, release.API.FinishRestore(ctx, set))
 	}
 	if reached && release.TLSStage != "" && !release.guarded {
 		problem := release.API.GuardTLS(ctx, set, release.TLSStage)

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
-	"path/filepath"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -29,6 +28,7 @@ type Member struct {
 	Request
 	Identities []string
 	Dir        string
+	ConfigFile string // the path of nodes.conf
 	// Nodes lists the client addresses of all nodes, and Index is this node's position. The first
 	// Shards nodes become the primaries.
 	Nodes         []string
@@ -109,7 +109,7 @@ func (m *Member) restore(ctx context.Context) error {
 		if err := m.awaitRestored(ctx, own); err != nil {
 			return err
 		}
-		return cluster.WriteInitialConfig(vfs.Default, filepath.Join(m.Dir, "nodes.conf"), uint64(m.Index+1), want.Slots)
+		return cluster.WriteInitialConfig(vfs.Default, m.ConfigFile, uint64(m.Index+1), want.Slots)
 	}
 	if err := j.restoreWithFallback(ctx, want, state); err != nil {
 		return err

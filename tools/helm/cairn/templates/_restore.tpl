@@ -17,6 +17,9 @@
     - --branch=$(RESTORE_BRANCH)
     - --ttl=$(RESTORE_TTL)
     - --user=default
+    {{- with regexFindAll "(?im)^[ \t]*cluster-config-file[ \t].*" (.Values.config | default "") -1 }}
+    - {{ regexSplit "\\s+" (last . | trim) 2 | last | trimAll "\"'" | print "--cluster-config-file=" | quote }}
+    {{- end }}
     {{- if .Values.restore.identity }}
     - --identity=/etc/cairn/restore/identity
     {{- end }}

@@ -33,7 +33,7 @@ rules:
   - apiGroups: [""]
     resources: [configmaps]
     resourceNames: [{{ .Release.Name }}-restore]
-    verbs: [patch]
+    verbs: [get, patch]
   {{- end }}
   {{- if .Values.storage.resize }}
   - apiGroups: [""]
