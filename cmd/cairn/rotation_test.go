@@ -93,6 +93,36 @@ func TestSecretRotation(t *testing.T) {
 			t.Errorf("%s: %q after a rotation, but %q after a restart", request, a, b)
 		}
 	}
+
+	awaitStatus := func(want string) {
+		t.Helper()
+		poll.Succeeds(t, time.Minute, func() error {
+			_, out, _ := runCommand("cluster", "status", primary.Addr(), "--password", "new")
+			if !strings.Contains(out, want) {
+				return fmt.Errorf("the status lacks %q: %s", want, out)
+			}
+			return nil
+		})
+	}
+	awaitStatus("an earlier password is accepted until a restart of " + primary.Addr() + "\n")
+	awaitStatus("an earlier bus secret is accepted until a restart of " + primary.Addr() + "\n")
+
+	// A cluster-wide default user must neither end a rotation nor prevent the next one unnoticed.
+	conn, err := wire.Endpoint{Password: "new"}.Dial(t.Context(), primary.Addr())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	for _, request := range []string{"CAIRN.ACL SETUSER default -keys", "CAIRN.ACL SHARE default"} {
+		if v, err := conn.Do(strings.Fields(request)...); !strings.HasPrefix(v.Text, "ERR this would revoke") {
+			t.Errorf("%s: got %q, %v", request, v.Text, err)
+		}
+	}
+	await(primary, "old", "CAIRN.ACL SETUSER default resetpass >new", "OK")
+	mountSecret(t, primaryFile, "third\n")
+	awaitStatus("setuser default '>NEW'")
+	await(primary, "new", "CAIRN.ACL SETUSER default >third", "OK")
+	await(primary, "third", "INFO server", "requirepass_file_overridden:0")
 }
 
 // TestToolsReloadCA checks that a running tool reaches a server whose CA it did not know at first.

@@ -238,7 +238,9 @@ func (b *limitedConn) Read(p []byte) (int, error) {
 
 // dial opens a connection to a node for one request, authenticated as account.
 func (c *Console) dial(ctx context.Context, account Account, addr string) (*wire.Conn, error) {
-	plain, err := c.Access.Dial(ctx, addr)
+	dialCtx, cancel := context.WithTimeout(ctx, wire.DialTimeout)
+	defer cancel()
+	plain, err := c.Access.Dial(dialCtx, addr)
 	if err != nil {
 		return nil, err
 	}

@@ -39,3 +39,21 @@ func TestReusedAddress(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestLoginWithStaleAddresses(t *testing.T) {
+	testnode.Parallel(t)
+	node := startCluster(t, 1)[0]
+	var dialed []string
+	c := New(Options{Seeds: []string{"127.0.0.1:1"}, Timeout: time.Minute, Access: wire.Access{Dialer: func(ctx context.Context, addr string) (net.Conn, error) {
+		dialed = append(dialed, strings.TrimPrefix(addr, "127.0.0.1:"))
+		return new(net.Dialer).DialContext(ctx, "tcp", node.Addr())
+	}}})
+	defer c.Close()
+	if err := c.authenticate(t.Context(), Account{}); err != nil {
+		t.Fatal(err)
+	}
+	c.known, dialed = []string{"127.0.0.1:2", "127.0.0.1:3", "127.0.0.1:4", "127.0.0.1:5"}, nil
+	if err := c.authenticate(t.Context(), Account{"alice", "typo"}); !isAuthError(err) || strings.Join(dialed, " ") != "1 2 3" {
+		t.Errorf("got %v from the ports %v, want a rejection from the seed and two others", err, dialed)
+	}
+}

@@ -9,6 +9,7 @@ import (
 	"maps"
 	"net"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -24,6 +25,8 @@ const (
 	// loginPause is the delay after a wrong password. It blocks all other logins, to slow down
 	// guessing.
 	loginPause = time.Second
+	// maxLoginRetries limits the further addresses that are tried after a stale one rejects a login.
+	maxLoginRetries = 2
 )
 
 var errNoSession = httpError{http.StatusUnauthorized, "log in first"}
@@ -305,12 +308,17 @@ func (c *Console) logout(s *session, _ *http.Request) (any, error) {
 	return struct{}{}, nil
 }
 
-// authenticate checks an account's credentials on the first node that responds. A rejection at a
-// stale address is not final, because it may come from another cluster.
+// authenticate checks an account's credentials on the first node that responds. If the known
+// addresses are stale, it prefers the seeds, and a rejection is not final, because it may come from
+// another cluster.
 func (c *Console) authenticate(ctx context.Context, account Account) error {
+	addrs, retries := c.addresses(), 0
+	if c.addressesAreStale() {
+		addrs, retries = append(slices.Collect(remote.Expand(ctx, c.Seeds)), addrs...), maxLoginRetries
+	}
 	var errs []error
 	tried := map[string]bool{}
-	for addr := range remote.Expand(ctx, c.addresses()) {
+	for addr := range remote.Expand(ctx, addrs) {
 		if tried[addr] {
 			continue
 		}
@@ -323,10 +331,13 @@ func (c *Console) authenticate(ctx context.Context, account Account) error {
 				return v.Err()
 			}
 		}
-		if err == nil || isAuthError(err) && !c.addressesAreStale() {
-			return err
+		if err == nil {
+			return nil
 		}
 		errs = append(errs, err)
+		if i := slices.IndexFunc(errs, isAuthError); i >= 0 && len(errs[i+1:]) == retries {
+			return errs[i]
+		}
 	}
 	return errors.Join(errs...)
 }

@@ -40,6 +40,10 @@ type link struct {
 	halfClosed            bool
 	closed                bool
 
+	// unverified is why verifyLink could not identify the node. Such a link is never kept once it
+	// is logged in.
+	unverified error
+
 	writes writeState
 }
 

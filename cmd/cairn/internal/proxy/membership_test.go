@@ -82,3 +82,74 @@ func TestSeedWithStaleAddress(t *testing.T) {
 	names.Set("nodes.test", "127.0.0.1", "127.0.0.2")
 	connect(t, p.addr).play("GET owner => ours")
 }
+
+func TestOutdatedOwnPassword(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		name, password string
+		standalone     bool
+	}{
+		{"changed", "old", false}, {"first set", "", false}, {"standalone", "old", true},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			testnode.Parallel(t)
+			var reached atomic.Pointer[testnode.Node]
+			if c.standalone {
+				reached.Store(testnode.StartCairn(t))
+			} else {
+				reached.Store(testnode.StartCluster(t, 1)[0])
+			}
+			ours, theirs := reached.Load(), testnode.StartCluster(t, 1)[0]
+			admin, other := connect(t, ours.Addr()), connect(t, theirs.Addr())
+			_, err := admin.Must("CONFIG", "SET", "requirepass", c.password)
+			check(t, err)
+			p := startProxy(t, ours.Addr(), func(o *Options) {
+				o.RetryFor = 0
+				o.Access = wire.Access{Password: c.password, Dialer: func(ctx context.Context, _ string) (net.Conn, error) {
+					return new(net.Dialer).DialContext(ctx, "tcp", reached.Load().Addr())
+				}}
+			})
+			admin.play("CONFIG SET requirepass new => OK; CLIENT KILL TYPE normal => ...")
+			connect(t, p.addr).play("GET a => -NOAUTH ...; AUTH new => OK; SET a 1 => OK")
+			connect(t, p.addr).play("HELLO 3 AUTH default new => [...]; GET a => 1")
+
+			other.play("SET a theirs => OK; CONFIG SET requirepass new => OK; ACL SETUSER limited on >l ~* +del => OK")
+			reached.Store(theirs)
+			connect(t, p.addr).play("AUTH new => OK; DEL a => -CLUSTERDOWN ...another cluster...")
+			if !c.standalone {
+				connect(t, p.addr).play("AUTH limited l => OK; DEL a => -CLUSTERDOWN ...own account...")
+			}
+			other.play("GET a => theirs")
+		})
+	}
+}
+
+// aliasedConn appears to lead to another address.
+type aliasedConn struct {
+	net.Conn
+	remote net.Addr
+}
+
+func (c aliasedConn) RemoteAddr() net.Addr { return c.remote }
+
+// TestNodeWithSeveralAddresses resolves a node's name to a different address each time.
+func TestNodeWithSeveralAddresses(t *testing.T) {
+	testnode.Parallel(t)
+	node := testnode.StartCluster(t, 1)[0]
+	connect(t, node.Addr()).play("ACL SETUSER topology on >t +cluster|slots => OK; ACL SETUSER default -cluster => OK")
+	var lookups atomic.Int32
+	p := startProxy(t, node.Addr(), func(o *Options) {
+		o.Access = wire.Access{User: "topology", Password: "t", Dialer: func(ctx context.Context, addr string) (net.Conn, error) {
+			remote, err := net.ResolveTCPAddr("tcp", addr)
+			if err != nil {
+				return nil, err
+			}
+			if addr == node.Addr() {
+				remote.IP = net.IPv4(127, 0, 1, byte(lookups.Add(1)))
+			}
+			conn, err := new(net.Dialer).DialContext(ctx, "tcp", node.Addr())
+			return aliasedConn{conn, remote}, err
+		}}
+	})
+	connect(t, p.addr).play("SET a 1 => OK")
+}

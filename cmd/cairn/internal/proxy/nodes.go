@@ -92,6 +92,11 @@ func (c *cluster) addCaller(addr string, delta int) *node {
 
 // control calls fn with the connection to addr that uses the proxy's own account.
 func (c *cluster) control(ctx context.Context, addr string, fn func(*wire.Conn) error) error {
+	return c.controlWith(ctx, c.o.Access, addr, fn)
+}
+
+// controlWith is like control, but uses access if it has to connect.
+func (c *cluster) controlWith(ctx context.Context, access wire.Access, addr string, fn func(*wire.Conn) error) error {
 	n := c.addCaller(addr, 1)
 	defer c.addCaller(addr, -1)
 	select {
@@ -103,7 +108,7 @@ func (c *cluster) control(ctx context.Context, addr string, fn func(*wire.Conn) 
 	began := clock()
 	ctx, cancel := context.WithTimeout(ctx, controlTimeout)
 	defer cancel()
-	responded, err := n.call(ctx, c.o.Access, fn)
+	responded, err := n.call(ctx, access, fn)
 	if errors.Is(ctx.Err(), context.Canceled) {
 		return ctx.Err()
 	}

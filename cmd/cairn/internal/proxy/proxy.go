@@ -82,6 +82,9 @@ func New(ctx context.Context, o Options) (*Proxy, error) {
 	p := &Proxy{o: o, commands: newCommands()}
 	p.o.stallTimeout = cmp.Or(o.stallTimeout, stallTimeout)
 	p.o.Access.Pin = cmp.Or(o.Access.Pin, new(wire.Pin))
+	if o.Access.Rotates() {
+		p.o.Access.Source = newPasswordCache(o.Access.Source)
+	}
 	p.budget.limit = bufferLimit(o.Memory)
 	p.cluster = newCluster(&p.o, &p.stats)
 	if err := p.cluster.refresh(ctx, ""); err != nil {
@@ -102,6 +105,9 @@ func (p *Proxy) Serve(ctx context.Context, l net.Listener) {
 	running, abort := context.WithCancel(context.WithoutCancel(ctx))
 	var background, sessions sync.WaitGroup
 	background.Go(func() { p.cluster.run(running) })
+	if passwords, ok := p.o.Access.Source.(*passwordCache); ok {
+		go passwords.run(running) // not awaited, because a read from a stalled mount cannot be canceled
+	}
 	context.AfterFunc(draining, func() { _ = l.Close() })
 
 	rejecting := make(chan struct{}, maxRejecting)

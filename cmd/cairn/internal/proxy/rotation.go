@@ -11,8 +11,8 @@ import (
 
 // While a password file changes, some nodes accept only the old password, and later some accept
 // only the new one. For a client that has the credentials from the proxy's own file, the proxy
-// therefore sends each node the value that it accepts. The exception is a new login with an earlier
-// password, which is forwarded unchanged, so that a password that the nodes retire stops working.
+// therefore sends each node the value that it accepts. An earlier password is always forwarded
+// unchanged, also on the new links of an old session, so that the nodes can revoke it.
 
 // ownPasswords returns the proxy's password, followed by its earlier values.
 func ownPasswords(a wire.Access) []string {
@@ -45,18 +45,15 @@ func credentials(args [][]byte) (user string, at int) {
 	return user, at
 }
 
-// passwordAge returns 0 if a request logs in with the current content of the proxy's password file,
-// and more for an earlier one. It returns -1 for other requests, or if the file has never changed.
-func (s *session) passwordAge(args [][]byte) int {
+// hasNewPassword reports whether the proxy's password file has changed, and a request logs in with
+// its current content.
+func (s *session) hasNewPassword(args [][]byte) bool {
 	user, at := credentials(args)
 	if at == 0 || user != cmp.Or(s.o.Access.User, "default") {
-		return -1
+		return false
 	}
 	history := ownPasswords(s.o.Access)
-	if len(history) == 1 {
-		return -1
-	}
-	return slices.IndexFunc(history, func(p string) bool { return subtle.ConstantTimeCompare([]byte(p), args[at]) == 1 })
+	return len(history) > 1 && subtle.ConstantTimeCompare([]byte(history[0]), args[at]) == 1
 }
 
 // tryPasswords sends copies of a login with the proxy's passwords until the node accepts one.
@@ -81,7 +78,7 @@ func (s *session) checkSetting(args [][]byte) (v value, on *link, err error) {
 		}
 		return nil
 	}
-	if s.passwordAge(args) == 0 {
+	if s.hasNewPassword(args) {
 		err = s.tryPasswords(s.target(s.cluster.view.Load(), anyNode), args, send)
 	} else {
 		err = send(args)
@@ -100,7 +97,7 @@ func (s *session) repeatSetting(l *link, args [][]byte) error {
 		}
 		return err
 	}
-	if s.passwordAge(args) < 0 {
+	if !s.hasNewPassword(args) {
 		return send(args)
 	}
 	return s.tryPasswords(l.addr, args, send)

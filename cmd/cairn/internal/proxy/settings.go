@@ -101,7 +101,7 @@ func (s *session) greet(l *link) (open bool, refusal string, err error) {
 
 func (s *session) replaySettings(l *link) error {
 	requests := slices.DeleteFunc([][][]byte{s.auth, s.db}, func(args [][]byte) bool { return args == nil })
-	if s.passwordAge(s.auth) >= 0 { // it may take several attempts, so it cannot be pipelined
+	if s.hasNewPassword(s.auth) { // it may take several attempts, so it cannot be pipelined
 		var rejection replyError
 		if err := s.repeatSetting(l, s.auth); errors.As(err, &rejection) {
 			return s.denyOn(l, string(rejection))
@@ -129,6 +129,9 @@ func (s *session) replaySettings(l *link) error {
 		if text != "" && i < required {
 			return s.denyOn(l, text)
 		}
+	}
+	if err := s.cluster.verifyAsClient(l); err != nil {
+		return err
 	}
 	s.login, l.loggedIn = loggedIn, true
 	return nil
@@ -204,7 +207,7 @@ func (s *session) reserveSetting(args [][]byte) error {
 func (s *session) adopt(r *route, args [][]byte, applied *link) error {
 	s.record(r.Name, command.CopyArgs(args))
 	for _, l := range slices.Clone(s.links) {
-		if l != applied && (l.node.silentSince.Load() != 0 || s.repeatSetting(l, args) != nil) {
+		if l.unverified != nil || l != applied && (l.node.silentSince.Load() != 0 || s.repeatSetting(l, args) != nil) {
 			s.drop(l)
 			continue
 		}

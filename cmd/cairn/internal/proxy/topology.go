@@ -149,13 +149,15 @@ func (c *cluster) checkHub(ctx context.Context) {
 // watchAccount warns if the proxy's password has become invalid. Open connections stay logged in,
 // so this would otherwise show only in the next failover.
 func (c *cluster) watchAccount(ctx context.Context) {
-	for a := c.o.Access; a.Password != "" && wake.Sleep(ctx, time.Minute) == nil; {
+	a := c.o.Access
+	a.Pin = nil // the check could add a denial to the node's ACL log each time
+	for a.Password != "" && wake.Sleep(ctx, time.Minute) == nil {
 		addr := c.view.Load().owner(0)
 		conn, err := a.Endpoint(addr).Dial(ctx, addr)
 		if err == nil {
 			_ = conn.Close()
 		} else if wire.IsReply(err, "WRONGPASS") {
-			c.o.Logger.Warn("the proxy's password is invalid, so it may miss a failover; update its --password-file, or restart the proxy with the new one", "err", err)
+			c.o.Logger.Warn("the proxy's password is invalid, so it may miss a failover or fail to verify a restarted node; update its --password-file, or restart the proxy with the new one", "err", err)
 		}
 	}
 }

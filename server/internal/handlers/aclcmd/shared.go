@@ -2,6 +2,9 @@ package aclcmd
 
 import (
 	"context"
+	"errors"
+	"slices"
+	"strings"
 
 	"github.com/cairndb/cairn/server/acl"
 	"github.com/cairndb/cairn/server/command"
@@ -29,9 +32,22 @@ var sharedACLCommands = []*command.Command{{
 	},
 }}
 
+// errRotating prevents an unintended revocation: a cluster-wide definition does not include the
+// earlier contents of requirepass-file.
+var errRotating = errors.New("this would revoke the default user's earlier passwords from requirepass-file: " +
+	"finish the rotation first, or use SETUSER with resetpass and the passwords to keep")
+
+// revokesPassword reports whether an ACL rule explicitly ends the use of a password.
+func revokesPassword(rule string) bool {
+	return strings.IndexAny(rule, "<!") == 0 || slices.Contains([]string{"reset", "resetpass", "nopass", "off"}, strings.ToLower(rule))
+}
+
 func sharedSetUser(c *command.Ctx) {
 	words := texts(c.Args[2:])
 	shareUsers(c, func(u *acl.Users) ([]*acl.Shared, error) {
+		if words[0] == acl.Default && u.EarlierPasswords() > 0 && !slices.ContainsFunc(words[1:], revokesPassword) {
+			return nil, errRotating
+		}
 		s, err := u.DraftSet(words[0], words[1:])
 		return []*acl.Shared{s}, err
 	}, func(c *command.Ctx, _ int) { c.Out.OK() })
@@ -44,7 +60,12 @@ func sharedDelUser(c *command.Ctx) {
 
 func sharedShare(c *command.Ctx) {
 	names := texts(c.Args[2:])
-	shareUsers(c, func(u *acl.Users) ([]*acl.Shared, error) { return u.DraftPresent(names) }, func(c *command.Ctx, users int) { c.Out.Int(int64(users)) })
+	shareUsers(c, func(u *acl.Users) ([]*acl.Shared, error) {
+		if slices.Contains(names, acl.Default) && u.EarlierPasswords() > 0 {
+			return nil, errRotating
+		}
+		return u.DraftPresent(names)
+	}, func(c *command.Ctx, users int) { c.Out.Int(int64(users)) })
 }
 
 func texts(args [][]byte) []string {

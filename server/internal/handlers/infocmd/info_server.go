@@ -49,6 +49,7 @@ func infoServer(n *node.Node, w *infoWriter) {
 	if n.Config.HasSecretFiles() {
 		w.field("earlier_passwords", n.Users.EarlierPasswords())
 		w.field("earlier_bus_secrets", len(n.Config.SecretHistory("cluster-bus-secret"))-1)
+		w.flag("requirepass_file_overridden", passwordFileOverridden(n))
 	}
 	if err := n.Config.SecretFileError(); err != nil {
 		w.field("secret_reload_error", command.OneLine(err.Error()))
@@ -216,4 +217,12 @@ func infoCPU(_ *node.Node, w *infoWriter) {
 	w.seconds("used_cpu_user_children", 0)
 	w.seconds("used_cpu_sys_main_thread", 0)
 	w.seconds("used_cpu_user_main_thread", 0)
+}
+
+// passwordFileOverridden reports whether the default user is enabled, but rejects the password in
+// requirepass-file.
+func passwordFileOverridden(n *node.Node) bool {
+	user := n.Users.Default()
+	return n.Config.RequirePassFromFile() && user.Permissions().On &&
+		n.Users.Authenticate(user.Name, []byte(n.Config.RequirePass())) == nil
 }
