@@ -18,7 +18,8 @@ type Identity struct {
 	Alone     bool     // the node reports that it knows no other
 }
 
-// IdentityOf returns the identity of a cluster node, without Nodes, from the fields of CLUSTER INFO.
+// IdentityOf returns the identity of a cluster node, without Nodes, from the fields of CLUSTER
+// INFO.
 func IdentityOf(info map[string]string) Identity {
 	slots, _ := strconv.Atoi(info["cluster_slots_assigned"])
 	// Every release has this field, unlike its synonym cluster_id.

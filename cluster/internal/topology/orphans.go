@@ -10,10 +10,10 @@ import (
 )
 
 // A primary that has slots but no live replica is orphaned: if it fails, its slots become
-// unavailable. After a delay, a spare replica of another primary migrates to it (Redis Cluster spec,
-// "Replica migration"; cluster-allow-replica-migration). All replicas choose the same one, and only
-// that one submits the request. The Raft group grants it only if neither shard has changed since, so
-// exactly one replica moves.
+// unavailable. After a delay, a spare replica of another primary migrates to it (Redis Cluster
+// spec, "Replica migration"; cluster-allow-replica-migration). All replicas choose the same one,
+// and only that one submits the request. The Raft group grants it only if neither shard has changed
+// since, so exactly one replica moves.
 
 // orphanDelay is how long, in milliseconds, a primary must have been orphaned (Redis
 // CLUSTER_SLAVE_MIGRATION_DELAY).
@@ -61,8 +61,8 @@ func (t *Table) Adopt(now int64) *Adoption {
 }
 
 // donor returns the replica that should migrate to a primary, or "". Of those that their shards can
-// spare, it prefers one in another zone, then on another host, then from a shard with the most linked
-// replicas, then with the smallest ID.
+// spare, it prefers one in another zone, then on another host, then from a shard with the most
+// linked replicas, then with the smallest ID.
 func (t *Table) donor(primary *peer) slotmap.NodeID {
 	type spare struct {
 		id               slotmap.NodeID

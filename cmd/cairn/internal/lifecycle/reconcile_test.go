@@ -293,11 +293,12 @@ func TestReconcileReusesRemovedNodes(t *testing.T) {
 		nodes := s.StartNodes(2)
 		f := create(t, s, nodes, 1)
 		f.do(f.seed, "FUNCTION", "LOAD", library)
+		f.do(nodes[1], "CONFIG", "SET", "replication-acks", "1")
 		if _, err := f.attempt(reconcile(goal(1, 0, nodes...)), time.Hour); err != nil {
 			t.Fatal(err)
 		}
 		f.do(f.seed, "FUNCTION", "LOAD", "REPLACE", library+" ")
 		f.converge(goal(1, 1, nodes...))
-		f.check(2, 1)
+		f.follows(nodes[1], f.seed)
 	})
 }

@@ -331,8 +331,12 @@ func (o *Operator) evict(ctx context.Context, planned *node, leaving []*node) er
 	if err := o.reset(ctx, planned); err != nil || !o.reconciling {
 		return err
 	}
-	// The node may be wanted again, and its libraries would be outdated by then.
-	return o.send(ctx, planned.state.Addr, "FUNCTION", "FLUSH")
+	// The node may be wanted again, and its libraries would be outdated by then. With
+	// replication-acks, it applies the command but has no replica to acknowledge it.
+	if err := o.send(ctx, planned.state.Addr, "FUNCTION", "FLUSH"); !wire.IsReply(err, "NOREPLICAS") {
+		return err
+	}
+	return nil
 }
 
 // release returns nil once the cluster no longer depends on a node. It moves the replicas of a
