@@ -54,6 +54,7 @@ func runIsolated() error {
 	if err := kube.CheckRequirements(); err != nil {
 		return fmt.Errorf("%w\nrun \".ci/run test-deployment\" as root to install the programs", err)
 	}
+	syscall.Umask(0o022) // unprivileged containers read the files that the testbed creates
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	dir, err := os.MkdirTemp("", "cairn-kubernetes")

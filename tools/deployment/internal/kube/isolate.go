@@ -69,7 +69,6 @@ func runSelf(ctx context.Context, role string, args ...string) *exec.Cmd {
 }
 
 func mountPrivateDirs() error {
-	unix.Umask(0o022)
 	return errors.Join(unix.Mount("proc", "/proc", "proc", 0, ""), unix.Mount("tmpfs", stateDir, "tmpfs", 0, "size=16g,mode=755"))
 }
 
