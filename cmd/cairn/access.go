@@ -56,7 +56,7 @@ func (f *accessFlags) with(password string) wire.Access {
 // set:"password_help=TEXT" on the embedding field replaces the help of --password.
 type passwordFlag struct {
 	Password     string `env:"CAIRN_PASSWORD,REDISCLI_AUTH" help:"${password_help=Authenticate with this password.}"`
-	PasswordFile string `env:"CAIRN_PASSWORD_FILE" allowempty:"" type:"path" placeholder:"FILE" help:"Read the password from this file, and follow its changes."`
+	PasswordFile string `env:"CAIRN_PASSWORD_FILE" type:"path" placeholder:"FILE" help:"Read the password from this file, and follow its changes."`
 }
 
 // AfterApply is a kong hook. It opens --password-file, unless --password is on the command line. A

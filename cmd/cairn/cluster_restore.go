@@ -19,10 +19,10 @@ type clusterRestoreCmd struct {
 	Nodes      []string      `required:"" placeholder:"ADDR" help:"The addresses of all nodes, in the same order on each."`
 	Self       string        `required:"" placeholder:"ADDR" help:"This node's entry in --nodes."`
 	Shards     int           `required:"" help:"The number of shards of the new cluster. The first nodes become their primaries."`
-	At         string        `allowempty:"" placeholder:"TIME|NAME" help:"The point in time or the name of the backup to restore (default: the latest state)."`
+	At         string        `env:"CAIRN_RESTORE_AT" placeholder:"TIME|NAME" help:"The point in time or the name of the backup to restore (default: the latest state)."`
 	Identity   []string      `allowempty:"" placeholder:"FILE" type:"path" help:"File with the private key, if the backup is encrypted."`
 	TTL        string        `name:"ttl" enum:"keep,shift,none" default:"keep" help:"How to restore TTLs: keep, shift or none, as in cairn restore."`
-	Branch     []string      `allowempty:"" placeholder:"ID" help:"The history to restore, if a shard has several (see backup list). Repeatable."`
+	Branch     []string      `env:"CAIRN_RESTORE_BRANCH" placeholder:"ID" help:"The history to restore, if a shard has several (see backup list). Repeatable."`
 	ConfigFile string        `name:"cluster-config-file" default:"nodes.conf" help:"The server's cluster-config-file."`
 	Finished   bool          `env:"CAIRN_RESTORE_FINISHED" help:"Restore nothing, because the cluster has been formed. Otherwise, the loss of all data directories repeats the restore."`
 	Wait       time.Duration `default:"6m" help:"How long another node may be unreachable."`

@@ -39,7 +39,7 @@ func TestClusterRestore(t *testing.T) {
 		nodes, addrs = append(nodes, n), append(addrs, n.Addr())
 	}
 	command := func(url, dir string, node int, flags ...string) []string {
-		return append([]string{"cluster", "restore", url, dir, "--nodes", strings.Join(addrs, ","), "--self", addrs[node], "--shards=2", "--branch="}, flags...)
+		return append([]string{"cluster", "restore", url, dir, "--nodes", strings.Join(addrs, ","), "--self", addrs[node], "--shards=2"}, flags...)
 	}
 	staysEmpty := func(url string, code int, want string, flags ...string) {
 		t.Helper()
@@ -63,7 +63,7 @@ func TestClusterRestore(t *testing.T) {
 	var pods errgroup.Group
 	for i, n := range nodes {
 		pods.Go(func() error {
-			if code, _, stderr := runCommand(command(url, n.Dir, i, "--at=", "--cluster-config-file=own.conf", "--wait=1m")...); code != exitOK {
+			if code, _, stderr := runCommand(command(url, n.Dir, i, "--cluster-config-file=own.conf", "--wait=1m")...); code != exitOK {
 				return fmt.Errorf("node %d: exit code %d: %s", i, code, stderr)
 			}
 			return n.Start()

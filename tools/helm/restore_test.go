@@ -29,7 +29,7 @@ func TestRestore(t *testing.T) {
 		args = strings.ReplaceAll(args, "$("+name+")", value)
 	}
 	args = strings.ReplaceAll(args, ".db-nodes.data.svc.cluster.local:6379", "")
-	if !strings.Contains(args, "old?region=r /var/lib/cairn --nodes=db-0,db-1 --self=$(POD_NAME) --shards=1 --at= --branch= --ttl=keep") ||
+	if !strings.Contains(args, "old?region=r /var/lib/cairn --nodes=db-0,db-1 --self=$(POD_NAME) --shards=1 --ttl=keep") ||
 		!strings.Contains(args, "--cluster-config-file=Own.conf ") {
 		t.Errorf("the init container runs %s", args)
 	}

@@ -13,8 +13,6 @@
     - --nodes=$(RESTORE_NODES)
     - --self=$(POD_NAME).{{ include "cairn.domain" . }}:$(RESTORE_PORT)
     - --shards=$(RESTORE_SHARDS)
-    - --at=$(RESTORE_AT)
-    - --branch=$(RESTORE_BRANCH)
     - --ttl=$(RESTORE_TTL)
     - --user=default
     {{- with regexFindAll "(?im)^[ \t]*cluster-config-file[ \t].*" (.Values.config | default "") -1 }}

@@ -14,8 +14,8 @@ metadata:
   labels: {{- include "cairn.labels" . | nindent 4 }}
 data:
   RESTORE_URL: {{ quote .Values.restore.url }}
-  RESTORE_AT: {{ .Values.restore.at | default "" | quote }}
-  RESTORE_BRANCH: {{ .Values.restore.branch | default "" | quote }}
+  CAIRN_RESTORE_AT: {{ .Values.restore.at | default "" | quote }}
+  CAIRN_RESTORE_BRANCH: {{ .Values.restore.branch | default "" | quote }}
   RESTORE_TTL: {{ .Values.restore.ttl | default "keep" | quote }}
   RESTORE_NODES: {{ join "," $nodes | quote }}
   RESTORE_PORT: {{ include "cairn.port" . | quote }}
