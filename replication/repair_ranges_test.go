@@ -11,6 +11,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/cairndb/cairn/engine"
+	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/tools/soak"
 )
 
@@ -82,10 +84,37 @@ func TestMembersRepairEachOther(t *testing.T) {
 	}
 }
 
+// shareDamage reports whether a key of a damagedPair is unreadable on both nodes.
+func shareDamage(a, b *node) bool {
+	for i := range 1000 {
+		name := fmt.Appendf(nil, "key:%d", i)
+		unreadable := func(n *node) bool {
+			tx, slot := n.m.Store().NewTxn(), keys.Slot(name)
+			tx.Lock([]uint16{slot}, false)
+			defer tx.Discard()
+			_, _, err := tx.Get(engine.Key{Slot: slot, Name: name})
+			return err != nil
+		}
+		if unreadable(a) && unreadable(b) {
+			return true
+		}
+	}
+	return false
+}
+
 func TestPatchNeedsAnIntactCopy(t *testing.T) {
 	t.Parallel()
 	for name, share := range map[string]float64{"same block": 0.25, "known difference": 0.7} {
 		a, b := damagedPair(t, "*.sst", [2]float64{share, 0.25})
+		// The nodes write their files independently, so the same offset may hold different keys.
+		for attempt := 1; name == "same block" && !shareDamage(a, b); attempt++ {
+			if t.Log("no key is damaged on both nodes"); attempt == 5 {
+				t.FailNow()
+			}
+			b.kill()
+			a.kill()
+			a, b = damagedPair(t, "*.sst", [2]float64{share, 0.25})
+		}
 		b.m.o.Differs = func() bool { return name == "known difference" }
 		old := b.m.Store()
 		if err := b.m.Repair(t.Context(), nil); !errors.Is(err, ErrNoIntactCopy) || b.m.Store() != old || b.hasStaged() {
