@@ -23,7 +23,7 @@ func TestEachCommandNeedsItsPermission(t *testing.T) {
 	}
 	denied := 0
 	try := func(cmd *command.Command) {
-		if cmd.Flags&command.NoAuth != 0 {
+		if cmd.Flags&(command.NoAuth|command.Unrestricted) != 0 {
 			return
 		}
 		if _, err := root.Must("ACL", "SETUSER", "u", "+@all", "-"+cmd.Name); err != nil {

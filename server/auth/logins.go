@@ -16,9 +16,10 @@ import (
 // address. This exemption reveals a correct guess immediately, so it is suspended after too many
 // failures within a minute.
 type Logins struct {
-	mu      sync.Mutex
-	guesses map[netip.Prefix]guesses
-	known   map[loginKey]time.Time // last successful login, by address and user
+	mu       sync.Mutex
+	guesses  map[netip.Prefix]guesses
+	rejected map[netip.Prefix]rejections
+	known    map[loginKey]time.Time // last successful login, by address and user
 }
 
 // guesses counts the failed logins from one address.
@@ -65,9 +66,12 @@ const (
 // Wait records a login attempt and returns its delay, at most maxWait. correct specifies whether
 // the password is correct.
 func (l *Logins) Wait(addr, user string, correct bool, maxWait time.Duration, now time.Time) time.Duration {
-	from := network(addr)
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	return l.waitLocked(network(addr), user, correct, maxWait, now)
+}
+
+func (l *Logins) waitLocked(from netip.Prefix, user string, correct bool, maxWait time.Duration, now time.Time) time.Duration {
 	g := l.guesses[from].at(now)
 	before := g.failed
 	if !correct {
@@ -77,15 +81,22 @@ func (l *Logins) Wait(addr, user string, correct bool, maxWait time.Duration, no
 		evictIfFull(l.guesses, from)
 		l.guesses[from] = guesses{before + 1, now, g.recent + 1, g.minute}
 	}
-	switch at, known := l.known[loginKey{from, user}]; {
-	case maxWait == 0 || before < freeGuesses:
+	at, known := l.known[loginKey{from, user}]
+	if correct && known && now.Sub(at) < knownLoginTTL && g.recent < maxFailuresPerMinute {
 		return 0
-	case correct && known && now.Sub(at) < knownLoginTTL && g.recent < maxFailuresPerMinute:
+	}
+	return delayAfter(before, maxWait)
+}
+
+// delayAfter returns the delay of a login that follows the given number of failures.
+func delayAfter(failures int, maxWait time.Duration) time.Duration {
+	switch {
+	case failures < freeGuesses:
 		return 0
-	case before-freeGuesses >= 30: // avoid overflowing the shift
+	case failures-freeGuesses >= 30: // avoid overflowing the shift
 		return maxWait
 	}
-	return min(maxWait, firstWait<<(before-freeGuesses))
+	return min(maxWait, firstWait<<(failures-freeGuesses))
 }
 
 // Succeeded records that a user has logged in from an address.

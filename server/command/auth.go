@@ -9,6 +9,10 @@ import (
 // User returns the ACL user whose permissions apply to the session.
 func (s *Session) User() *acl.User { return s.user }
 
+func (s *Session) setUser(user *acl.User) {
+	s.user, s.confined = user, s.confined && user.Name == s.user.Name
+}
+
 // Authenticated reports whether the session may run commands that are not NoAuth.
 func (s *Session) Authenticated(n *node.Node) bool {
 	return s.Authed || n.Users.Open()
@@ -23,14 +27,15 @@ func (c *Ctx) Authenticate(name string, password []byte) bool {
 		if c.nested {
 			context = contextMulti
 		}
-		c.Node.Audit.Record(audit.Login, c.Addr, name, c.Cmd.Name, acl.DeniedAuth.String())
+		c.Node.Audit.Record(audit.Login, c.Origin(), name, c.Cmd.Name, acl.DeniedAuth.String())
 		c.logDenied(c.Node, acl.DeniedAuth, context, string(c.Args[0]), name)
 		return false
 	}
-	c.Node.Audit.Record(audit.Login, c.Addr, name, c.Cmd.Name, "")
-	c.Node.LoggedIn(&c.Client, name)
+	c.Node.Audit.Record(audit.Login, c.Origin(), name, c.Cmd.Name, "")
+	c.Node.LoggedIn(c.Origin(), name)
 	before := c.user
-	c.user, c.Authed = user, true
+	c.setUser(user)
+	c.Authed = true
 	c.PublishState()
 	// Tracking broadcasts and subscriptions are subject to the new user's permissions.
 	if user != before {

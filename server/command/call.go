@@ -14,7 +14,7 @@ func (c *Ctx) Call() (took time.Duration) {
 	n := c.Node
 	c.errorCounted = false
 	if c.Cmd.Flags&(Admin|Audited) != 0 {
-		n.Audit.Record(audit.Admin, c.Addr, c.user.Name, c.Cmd.Name, "")
+		n.Audit.Record(audit.Admin, c.Origin(), c.user.Name, c.Cmd.Name, "")
 	}
 	reply := len(c.Out.Buf)
 	undo := undoPoint{reply: reply, messages: c.Messages.Mark()}

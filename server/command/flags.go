@@ -90,6 +90,8 @@ const (
 	Repeatable
 	// Samples marks a command that picks elements at random (SPOP).
 	Samples
+	// Unrestricted is exempt from ACL rules and pauses. Such a command must grant no privilege.
+	Unrestricted
 )
 
 // Search marks a command whose handler calls Ctx.RunSearch.

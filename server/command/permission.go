@@ -94,7 +94,7 @@ func (s *Session) checkACL(n *node.Node, cmd *Command, args [][]byte, context st
 		if at > 0 {
 			object = string(args[at][:min(len(args[at]), maxLoggedObject)])
 		}
-		n.Audit.Record(audit.Denied, s.Addr, s.user.Name, cmd.Name, reason.String())
+		n.Audit.Record(audit.Denied, s.Origin(), s.user.Name, cmd.Name, reason.String())
 		s.logDenied(n, reason, context, object, s.user.Name)
 	}
 	s.aclRequest.Args = nil

@@ -28,7 +28,7 @@ func slowlogArgs(cmd *Command, args [][]byte, maxArgs, maxBytes int) []string {
 var secretDirectives = []string{"requirepass", "masterauth", "primaryauth", "masteruser", "primaryuser",
 	"tls-key-file-pass", "tls-client-key-file-pass", "cluster-bus-secret"}
 
-// secretArg reports whether args[i] holds a password or a username.
+// secretArg reports whether args[i] holds a password, a ticket or a username.
 func secretArg(cmd *Command, args [][]byte, i int) bool {
 	switch cmd.Name {
 	case "auth":
@@ -37,6 +37,8 @@ func secretArg(cmd *Command, args [][]byte, i int) bool {
 		return i >= 3 && (EqualFold(args[i-1], "auth") || i >= 4 && EqualFold(args[i-2], "auth"))
 	case "acl|setuser", "acl|getuser", "acl|deluser", "cairn.acl|setuser", "cairn.acl|deluser", "cairn.acl|share":
 		return i >= 2
+	case "cairn.proxy|attach":
+		return i == 3
 	case "acl|dryrun":
 		return i == 2
 	case "client|kill":

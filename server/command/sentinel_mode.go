@@ -18,10 +18,11 @@ func (s *Session) UsesOnlySentinel() bool { return s.askedSentinel && !s.usedDat
 
 // initNonClusterMode treats a new connection as not cluster-aware. If the node supports such
 // clients and is a replica, the connection may read without READONLY, as it could on a standalone
-// replica.
+// replica. A proxy is always cluster-aware.
 func (s *Session) initNonClusterMode(n *node.Node) {
-	s.ClusterUnaware.Store(true)
-	s.ReadOnlyMode = n.InSentinelMode() && n.View().Self().Primary != ""
+	unaware := !s.Proxied.Load()
+	s.ClusterUnaware.Store(unaware)
+	s.ReadOnlyMode = unaware && n.InSentinelMode() && n.View().Self().Primary != ""
 }
 
 // translateRedirect converts a redirection for a client that is not cluster-aware and closes its

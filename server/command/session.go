@@ -48,6 +48,8 @@ type Session struct {
 	table      *Table
 	user       *acl.User
 	aclRequest acl.Request // reused for ACL checks of user
+	origin     string      // see Origin
+	confined   bool        // see Confine
 
 	askedSentinel bool              // a SENTINEL command found the sole shard
 	usedDatabase  bool              // sent a command that Redis Sentinel does not have
@@ -162,7 +164,7 @@ func (s *Session) Reset(n *node.Node) {
 	s.SetImportSource(n, false)
 	s.Replay = Replay{}
 	s.Out.Proto3 = false
-	s.user = n.Users.Default()
+	s.setUser(n.Users.Default())
 	s.Authed = n.Users.Open()
 	s.SetName("")
 	s.PublishState()

@@ -82,7 +82,7 @@ func (c *Command) complete() {
 		}
 	}
 	c.mayGrow = c.deriveMayGrow()
-	c.aclTemplate = acl.Request{Command: c.index, First: 1, Unrestricted: c.Flags&NoAuth != 0, Patterns: c.Channels.Patterns}
+	c.aclTemplate = acl.Request{Command: c.index, First: 1, Unrestricted: c.Flags&(NoAuth|Unrestricted) != 0, Patterns: c.Channels.Patterns}
 	if strings.Contains(c.Name, "|") {
 		c.aclTemplate.First = 2
 	}

@@ -138,7 +138,8 @@ func (s *Session) unwatch(n *node.Node) {
 // counts as a write if any queued command does.
 func (s *Session) PauseWait(n *node.Node, cmd *Command) <-chan struct{} {
 	paused, writeOnly := n.Clients.Paused()
-	if !paused || writeOnly && cmd.Flags&(Write|MayReplicate|CachesResult) == 0 && !(s.InMulti && cmd.Name == "exec" && s.queueWrites()) {
+	if !paused || cmd.Flags&Unrestricted != 0 ||
+		writeOnly && cmd.Flags&(Write|MayReplicate|CachesResult) == 0 && !(s.InMulti && cmd.Name == "exec" && s.queueWrites()) {
 		return nil
 	}
 	return n.Clients.Resumed()

@@ -6,6 +6,7 @@ package node
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -129,6 +130,7 @@ type Node struct {
 	lastServing servingState
 	functions   Functions
 	logins      auth.Logins
+	proxyTicket string
 	peerLogins  secret.Fallback
 	sentinel    atomic.Pointer[shardState] // written only by watchPrimary
 
@@ -204,6 +206,7 @@ func New(o Options) *Node {
 	n.Migrations = keymigrate.New(keymigrate.Options{
 		Cluster: cl, Host: keyMigrationHost{n}, Dial: n.dialTarget, Workers: o.Config.WorkerThreads(), Logger: o.Logger,
 	})
+	n.proxyTicket = rand.Text()
 	n.current.Store(store)
 	n.Tracking = pubsub.NewTracking(n.Hub)
 	n.Tracking.Memory = n.ClientMemory

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"crypto/subtle"
 	"time"
 
 	"github.com/cairndb/cairn/server/acl"
@@ -55,15 +56,27 @@ func (n *Node) MayKeepSubscriptions(c *clients.Client, perms *acl.Permissions) b
 	return true
 }
 
-// LoginWait returns how long to delay the reply to a client's login.
-func (n *Node) LoginWait(c *clients.Client, user string, password []byte) time.Duration {
-	correct := n.Users.Authenticate(user, password) != nil
-	wait := n.logins.Wait(c.Addr, user, correct, n.Config.LoginMaxWait(), time.Now())
+// LoginWait returns how long to delay the reply to a login from addr.
+func (n *Node) LoginWait(addr, user string, password []byte) (wait time.Duration) {
+	if n.Users.Authenticate(user, password) != nil {
+		wait = n.logins.Wait(addr, user, true, n.Config.LoginMaxWait(), time.Now())
+	} else {
+		wait = n.logins.Failed(addr, user, password, n.Config.LoginMaxWait(), time.Now())
+	}
 	if wait > 0 {
 		n.Stats.SlowLogins.Add(1)
 	}
 	return wait
 }
 
-// LoggedIn records a successful login.
-func (n *Node) LoggedIn(c *clients.Client, user string) { n.logins.Succeeded(c.Addr, user, time.Now()) }
+// LoggedIn records a successful login from addr.
+func (n *Node) LoggedIn(addr, user string) { n.logins.Succeeded(addr, user, time.Now()) }
+
+// ProxyTicket returns the secret that lets a proxy report its clients' addresses. Without one, any
+// client could evade login throttling by claiming a new address for each guess.
+func (n *Node) ProxyTicket() string { return n.proxyTicket }
+
+// IsProxyTicket compares ticket with ProxyTicket in constant time.
+func (n *Node) IsProxyTicket(ticket []byte) bool {
+	return subtle.ConstantTimeCompare(ticket, []byte(n.proxyTicket)) == 1
+}

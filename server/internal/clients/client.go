@@ -31,6 +31,9 @@ type Client struct {
 	// be cluster-aware. It is not redirected if the node supports such clients; see
 	// node.Node.InSentinelMode.
 	ClusterUnaware atomic.Bool
+	// Proxied is set once the connection serves a client of "cairn proxy", to which the cluster
+	// must look like one server.
+	Proxied atomic.Bool
 	// Dirty is set, from any goroutine, when a watched key changes. EXEC must then fail.
 	Dirty atomic.Bool
 	// LastActive is the time of the last activity, in Unix milliseconds.

@@ -26,7 +26,7 @@ func login(c *command.Ctx, name string, password []byte, onSuccess func(*command
 			c.Out.Error(errWrongPass)
 		}
 	}
-	wait := c.Node.LoginWait(&c.Client, name, password)
+	wait := c.Node.LoginWait(c.Origin(), name, password)
 	switch {
 	case wait == 0:
 		finish(c)
