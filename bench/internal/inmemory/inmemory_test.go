@@ -66,13 +66,29 @@ func TestProxyTables(t *testing.T) {
 		s.direct, s.proxied = []float64{30}, []float64{latency}
 		return s
 	}
-	got := proxyTables(harness.Options{}, []harness.Workload{w}, of("twemproxy", 1000, 1, 60), of("cairn proxy", 790, 3, 100))
+	got := proxyTables(harness.Options{}, []harness.Workload{w}, of("twemproxy", 1000, 1, 60), of("cairn proxy", 790, 3, 100), of("old", 800, 3, 90))
 	for _, want := range []string{
+		"| GET | 16 | 800 | 790 | 0.99 (≥ 0.95) |",
 		"| GET | 16 | 1000 | 790 | 0.79 (≥ 0.80) | 1.00 / 1.00 | 2.00 / 2.00 | 1.0 / 3.0 | 2.0 / 6.0 | below |",
 		"| cairn proxy | 30 | 100 | 70 (< 150) | ok |",
 	} {
 		if !strings.Contains(got, want) {
 			t.Errorf("got %s\nwant %s", got, want)
 		}
+	}
+}
+
+func TestShortTable(t *testing.T) {
+	t.Parallel()
+	got := shortTable(harness.Options{}, &shortResult{rates: []float64{90, 110}}, []*shortResult{
+		{name: "steady", rates: []float64{60, 50}},
+		{name: "stalls", rates: []float64{100, 20}},
+		{name: "fails", rates: []float64{60}, failed: 1},
+	})
+	const want = `| steady | 55 | 0.55 | 50 | 0.50 (≥ 0.50) | 0 | ok |
+| stalls | 60 | 0.60 | 20 | 0.20 (≥ 0.50) | 0 | below |
+| fails | 60 | 0.60 | 60 | 0.60 (≥ 0.50) | 1 | below |`
+	if !strings.Contains(got, want) {
+		t.Errorf("got %s\nwant %s", got, want)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"time"
 
@@ -36,8 +37,8 @@ func (s *proxySide) startNodes(o harness.Options, binary, dirPrefix string, args
 	return nil
 }
 
-func (s *proxySide) startCairnProxy(ctx context.Context, o harness.Options, binary string) (err error) {
-	if err := s.startNodes(o, binary, "shard", "--cluster-enabled", "yes"); err != nil {
+func (s *proxySide) startCairnProxy(ctx context.Context, o harness.Options, binary, dir string) (err error) {
+	if err := s.startNodes(o, binary, dir+"-shard", "--cluster-enabled", "yes"); err != nil {
 		return err
 	}
 	if err := testnode.FormCluster(s.nodes, time.Minute); err != nil {
@@ -46,13 +47,16 @@ func (s *proxySide) startCairnProxy(ctx context.Context, o harness.Options, bina
 	if err := harness.AwaitRaftGroup(ctx, s.nodes[0]); err != nil {
 		return err
 	}
-	if s.proxy, err = testnode.New(testnode.ProxyOptions(binary, filepath.Join(o.Dir, "proxy"), s.nodes[0].Addr())); err != nil {
+	if s.proxy, err = testnode.New(testnode.ProxyOptions(binary, filepath.Join(o.Dir, dir), s.nodes[0].Addr())); err != nil {
 		return err
 	}
-	return s.proxy.Start()
+	return s.startAndLoad(ctx, o)
 }
 
-func (s *proxySide) startTwemproxy(o harness.Options, binary string) error {
+func (s *proxySide) startTwemproxy(ctx context.Context, o harness.Options, binary string) error {
+	if _, err := exec.LookPath("nutcracker"); err != nil {
+		return err
+	}
 	if err := s.startNodes(o, binary, "standalone"); err != nil {
 		return err
 	}
@@ -73,7 +77,26 @@ func (s *proxySide) startTwemproxy(o harness.Options, binary string) error {
 	if err := os.WriteFile(filepath.Join(s.proxy.Dir, "config.yml"), config, 0o644); err != nil {
 		return err
 	}
-	return s.proxy.Start()
+	return s.startAndLoad(ctx, o)
+}
+
+func (s *proxySide) startAndLoad(ctx context.Context, o harness.Options) error {
+	if err := s.proxy.Start(); err != nil {
+		return err
+	}
+	harness.Progress("loading through %s", s.name)
+	_, err := harness.RecordLoader(s.proxy, o.Keys, o.ValueSize).Run(ctx)
+	return err
+}
+
+// owner returns the node that stores a key.
+func (s *proxySide) owner(key string) (*testnode.Node, error) {
+	for _, n := range s.nodes {
+		if v, err := n.Do("TYPE", key); err == nil && v.Text == "string" {
+			return n, nil
+		}
+	}
+	return nil, fmt.Errorf("no node has %s", key)
 }
 
 func (s *proxySide) kill() {
