@@ -102,17 +102,34 @@ func TestProxyCommand(t *testing.T) {
 	}
 }
 
+func TestProxyOptionalFlags(t *testing.T) {
+	for values, want := range map[string]string{
+		"namespaces: null, splitTransactions: null, spillLimit: null": "",
+		"namespaces: {rq: jobs, celery: 'a: b'}":                      " --namespace=celery=a: b --namespace=rq=jobs",
+		"splitTransactions: [web, default]":                           " --split-transactions=web --split-transactions=default",
+		"spillLimit: 4gb":                                             " --spill-limit=4gb",
+		"spillLimit: 0":                                               " --spill-limit=0",
+		"spillLimit: 2000000000":                                      " --spill-limit=2000000000",
+	} {
+		pod := render(t, "proxy: {enabled: true, "+values+"}")["Deployment db-proxy"].(*apps.Deployment).Spec.Template.Spec
+		if _, got, _ := strings.Cut(strings.Join(pod.Containers[0].Args, " "), "--user=default"); got != want {
+			t.Errorf("with %s, the flags are %q", values, got)
+		}
+	}
+}
+
 func TestProxyPod(t *testing.T) {
 	all := render(t, `{zones: true, tls: {secretName: c}, metrics: {enabled: true},
   proxy: {enabled: true, replicas: 0, resources: {limits: {memory: 320Mi}}}}`)
 	spec := all["Deployment db-proxy"].(*apps.Deployment).Spec
 	pod := spec.Template.Spec
 	if *spec.Replicas != 0 || spec.Template.Annotations["prometheus.io/port"] != "9121" ||
-		len(pod.TopologySpreadConstraints) != 2 || len(pod.Volumes) != 2 || !*pod.SecurityContext.RunAsNonRoot {
+		len(pod.TopologySpreadConstraints) != 2 || len(pod.Volumes) != 3 || pod.Volumes[2].EmptyDir == nil || !*pod.SecurityContext.RunAsNonRoot {
 		t.Errorf("the Deployment is %v", &spec)
 	}
 	for _, c := range []core.Container{pod.InitContainers[0], pod.Containers[0]} {
-		if c.Env[0].Name != "CAIRN_PASSWORD" || c.Env[2].Name != "CAIRN_TLS" || len(c.VolumeMounts) != 2 ||
+		if c.Env[0].Name != "CAIRN_PASSWORD" || c.Env[2].Name != "CAIRN_TLS" || len(c.VolumeMounts) != 3 ||
+			c.VolumeMounts[2].MountPath != "/tmp" || c.VolumeMounts[2].ReadOnly ||
 			c.Resources.Limits.Memory().String() != "320Mi" || !*c.SecurityContext.ReadOnlyRootFilesystem {
 			t.Errorf("the container is %v", &c)
 		}
@@ -120,7 +137,10 @@ func TestProxyPod(t *testing.T) {
 }
 
 func TestProxyInvalidValues(t *testing.T) {
-	for name, value := range map[string]string{"enable": "true", "replicas": "-1", "flags": "--memory=1gb"} {
+	for name, value := range map[string]string{
+		"enable": "true", "replicas": "-1", "flags": "--memory=1gb",
+		"namespaces": "{rq: '{jobs}'}", "splitTransactions": "web", "spillLimit": "1Gi",
+	} {
 		if _, err := decode(t, parseValues(t, "proxy: {"+name+": "+value+"}")); err == nil || !strings.Contains(err.Error(), name) {
 			t.Errorf("with proxy.%s=%s: %v", name, value, err)
 		}

@@ -101,6 +101,9 @@ metrics:
 proxy:
   enabled: false
   replicas: 2
+  namespaces: {} # hash tags by ACL user, such as {sidekiq: jobs}
+  splitTransactions: [] # ACL users whose transactions may be split by slot
+  spillLimit: "" # disk space for long pipelines, in an emptyDir volume; the default is 1gb
   flags: [] # for "cairn proxy", such as --memory=1gb, --max-clients=5000 or --retry-for=30s
   resources: {} # a memory limit must exceed --memory, which defaults to 256mb
   affinity: {}

@@ -105,4 +105,5 @@ env: {{- include "cairn.access" . | nindent 2 }}
 resources: {{- toYaml . | nindent 2 }}
 {{- end }}
 volumeMounts: {{- include "cairn.mounts" . | nindent 2 }}
+  - {name: tmp, mountPath: /tmp}
 {{- end }}

@@ -67,6 +67,15 @@ spec:
             {{- if $metrics }}
             - --metrics-address=:{{ .Values.metrics.port }}
             {{- end }}
+            {{- range $user, $tag := $proxy.namespaces }}
+            - {{ printf "--namespace=%s=%s" $user $tag | quote }}
+            {{- end }}
+            {{- range $proxy.splitTransactions }}
+            - {{ print "--split-transactions=" . | quote }}
+            {{- end }}
+            {{- if not (has $proxy.spillLimit (list nil "")) }}
+            - --spill-limit={{ kindIs "string" $proxy.spillLimit | ternary $proxy.spillLimit (int64 $proxy.spillLimit) }}
+            {{- end }}
             {{- range $proxy.flags }}
             - {{ quote . }}
             {{- end }}
@@ -94,6 +103,8 @@ spec:
         {{- end }}
         {{- end }}
       volumes: {{- include "cairn.volumes" . | nindent 8 }}
+        # For long pipelines. The proxy bounds its files, whereas a sizeLimit would evict the pod.
+        - {name: tmp, emptyDir: {}}
 ---
 apiVersion: v1
 kind: Service
