@@ -11,6 +11,7 @@ import (
 
 	"github.com/cairndb/cairn/cmd/cairn/compare"
 	"github.com/cairndb/cairn/cmd/cairn/internal/progress"
+	"github.com/cairndb/cairn/cmd/cairn/internal/remote"
 	"github.com/cairndb/cairn/server/wire"
 )
 
@@ -26,6 +27,8 @@ type compareCmd struct {
 	IgnoreUnreplicated bool          `help:"Skip delivery counts and consumers without pending entries, which Redis does not fully replicate."`
 	JSON               bool          `name:"json" help:"Print one JSON object per difference, then a summary."`
 	passwordFlag       `embed:"" set:"password_help=Authenticate with this password at addresses that are not URLs."`
+
+	Namespace remote.Namespace `placeholder:"TAG" help:"Expect the prefix {TAG} on the target's keys, and ignore its other keys and function libraries."`
 
 	SourceAccess sideFlags `embed:"" prefix:"source-" envprefix:"CAIRN_SOURCE_" group:"Source connection flags"`
 	TargetAccess sideFlags `embed:"" prefix:"target-" envprefix:"CAIRN_TARGET_" group:"Target connection flags"`
@@ -96,7 +99,7 @@ func (c *compareCmd) Run(out *output, access *accessFlags) error {
 
 func (c *compareCmd) options() (compare.Options, error) {
 	opts := compare.Options{
-		Match: c.Match, TTLTolerance: c.TTLTolerance, Settle: c.Settle,
+		Match: c.Match, TTLTolerance: c.TTLTolerance, Settle: c.Settle, Namespace: string(c.Namespace),
 		IgnoreExtra: c.IgnoreExtra, IgnoreUnreplicated: c.IgnoreUnreplicated,
 	}
 	switch {

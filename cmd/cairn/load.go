@@ -13,6 +13,7 @@ import (
 	"github.com/cairndb/cairn/cmd/cairn/internal/human"
 	"github.com/cairndb/cairn/cmd/cairn/internal/load"
 	"github.com/cairndb/cairn/cmd/cairn/internal/progress"
+	"github.com/cairndb/cairn/cmd/cairn/internal/remote"
 	"github.com/cairndb/cairn/server/wire"
 )
 
@@ -30,6 +31,8 @@ type loadCmd struct {
 	DryRun       bool     `help:"Connect and read the input, but change nothing. With --key, show the first keys."`
 	jsonFlag     `embed:""`
 	passwordFlag `embed:""`
+
+	Namespace remote.Namespace `placeholder:"TAG" help:"Add the prefix {TAG} to all keys, for a namespace of cairn proxy. Flushes and --replace then delete only keys with that prefix."`
 
 	datasetFlags `embed:""`
 	offlineFlags `embed:""`
@@ -77,6 +80,8 @@ func (c *loadCmd) run(out *output, access *accessFlags) error {
 		return usageError("--dry-run and --json exclude --dir and --follow")
 	case c.wantsDataset() && (c.Follow != "" || c.Demo != "" || c.Commands || c.Limit != 0):
 		return usageError("--key and its options exclude --commands, --demo, --limit and --follow (or CAIRN_FOLLOW)")
+	case c.Namespace != "" && (c.Dir != "" || c.Demo != "" || c.wantsDataset()):
+		return usageError("--namespace excludes --dir, --demo and --key")
 	case c.Dir != "":
 		return c.build(out)
 	case c.Node != "" || c.Memory != "" || c.Config != "":
@@ -157,7 +162,7 @@ func (c *loadCmd) load(out *output, l *load.Loader, in *input) error {
 	}
 	in.left.AllowPartial, in.left.Chunks = c.Partial, l.ReplacesKeys()
 	bar := progress.NewBar(out.stderr, in.label, "records", in.size)
-	l.Input = &in.left
+	l.Input, l.Namespace = &in.left, c.Namespace
 	l.OnProblem = func(text string) { bar.Println("  " + text) }
 	loaded, failed, err := run(in.each, func(done int64) {
 		if in.sent != nil {

@@ -26,7 +26,7 @@ func (c *loadCmd) migrate(out *output, access wire.Access) error {
 	if err != nil {
 		return err
 	}
-	m := &load.Migration{Source: source, Target: access.Endpoint(addr), Replace: c.Replace, Verify: c.Verify}
+	m := &load.Migration{Source: source, Target: access.Endpoint(addr), Replace: c.Replace, Verify: c.Verify, Namespace: c.Namespace}
 	if c.Scan {
 		return scanSource(m, out)
 	}

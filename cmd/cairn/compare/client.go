@@ -31,8 +31,9 @@ var fatalErrors = []string{"NOPERM", "NOAUTH", "LOADING", "MASTERDOWN"}
 // side is the source or the target.
 type side struct {
 	Server
-	role   string
-	layout atomic.Pointer[layout]
+	role      string
+	namespace remote.Namespace
+	layout    atomic.Pointer[layout]
 }
 
 // request is a command about one key, and its reply.

@@ -53,6 +53,9 @@ type Options struct {
 	// Match limits the comparison to the keys that match any of these glob patterns, and excludes
 	// function libraries.
 	Match []string
+	// Namespace is a prefix "{TAG}", without glob characters, that the keys have on the target. Its
+	// other keys and function libraries are ignored. Match and Difference omit the prefix.
+	Namespace string
 	// TTLTolerance is the largest accepted difference between two expiry times.
 	TTLTolerance time.Duration
 	// IgnoreExtra accepts keys and function libraries that exist only in the target.
@@ -87,7 +90,7 @@ func Run(ctx context.Context, source, target Server, opts Options) (Result, erro
 	c := &comparison{
 		opts:     opts,
 		source:   &side{Server: source, role: roles[src]},
-		target:   &side{Server: target, role: roles[dst]},
+		target:   &side{Server: target, role: roles[dst], namespace: opts.namespace(dst)},
 		seed:     maphash.MakeSeed(),
 		reported: map[uint64]struct{}{},
 	}

@@ -125,9 +125,15 @@ func (e *enumerator) scanNode(addr string, slots *slotSet) error {
 
 // scan sends up to limit matching keys of one database of a node. A nil set selects all slots.
 func (e *enumerator) scan(addr string, db int, slots *slotSet, limit int) error {
-	args := []string{"SCAN", "0", "COUNT", strconv.Itoa(batchKeys)}
+	cn, err := e.client.conn(addr, db)
+	if err != nil {
+		return err
+	}
+	namespace := e.client.namespace
+	first, last := namespace.Cursors(cn.Conn.Conn)
+	args := []string{"SCAN", itoa(first), "COUNT", strconv.Itoa(batchKeys)}
 	if len(e.opts.Match) == 1 {
-		args = append(args, "MATCH", e.opts.Match[0])
+		args = append(args, "MATCH", namespace.Key(e.opts.Match[0]))
 	}
 	for {
 		v, err := e.client.must(addr, db, args...)
@@ -137,15 +143,15 @@ func (e *enumerator) scan(addr string, db int, slots *slotSet, limit int) error 
 		if len(v.Elems) != 2 {
 			return e.client.failure(addr, errors.New("SCAN: unexpected reply"))
 		}
-		found := slices.DeleteFunc(v.Elems[1].Strings(), func(key string) bool {
-			return slots != nil && !slots[slotOf(key)] || !e.matches(key)
+		found := slices.DeleteFunc(namespace.Names(v.Elems[1].Strings()), func(key string) bool {
+			return slots != nil && !slots[slotOf(namespace.Key(key))] || !e.matches(key)
 		})
 		found = found[:min(len(found), limit)]
 		limit -= len(found)
 		if err := e.send(db, found); err != nil {
 			return err
 		}
-		if args[1] = v.Elems[0].Text; args[1] == "0" || limit == 0 {
+		if args[1] = v.Elems[0].Text; args[1] == "0" || v.Elems[0].Int() > last || limit == 0 {
 			return nil
 		}
 	}
@@ -183,11 +189,14 @@ func (e *enumerator) sample() (sampled bool, err error) {
 	for i, addr := range nodes {
 		for db, n := range counts[i] {
 			quota := 1 + int(float64(e.opts.Sample-1)*float64(n)/float64(total))
+			switch {
+			case e.client.namespace != "": // the counts include the keys outside it
+				err = e.scan(addr, db, nil, e.opts.Sample)
 			// RANDOMKEY cannot filter, and returns many duplicates if the sample is a large share
 			// of the keys.
-			if len(e.patterns) > 0 || int64(quota) > n/4 {
+			case len(e.patterns) > 0 || int64(quota) > n/4:
 				err = e.scan(addr, db, nil, quota)
-			} else {
+			default:
 				err = e.randomKeys(addr, db, quota)
 			}
 			if err != nil {

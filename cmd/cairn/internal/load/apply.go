@@ -164,6 +164,9 @@ func (a *applier) checkSize(args []string) error {
 
 // broadcast sends a command to every primary.
 func (a *applier) broadcast(args []string) error {
+	if a.l.Namespace != "" {
+		return a.l.addLibraries(args)
+	}
 	if a.shard != nil {
 		args = idempotentFunction(args)
 	}
@@ -182,7 +185,7 @@ func (a *applier) broadcast(args []string) error {
 func (a *applier) flush(db int, args []string) error {
 	a.observe(args)
 	switch {
-	case a.shard != nil:
+	case a.shard != nil || a.l.Namespace != "":
 		return a.l.wipe(a.shard, db)
 	case a.l.topology.Cluster:
 		return a.l.callAll(max(db, 0), args...)
@@ -196,6 +199,10 @@ func (a *applier) write(name string, args []string) error {
 		return a.skip()
 	}
 	if change, repeated := indexChange(name, args, a.live || a.logged); change != nil {
+		if a.l.Namespace != "" {
+			a.l.fail(change, errNamespaceSearch.Error())
+			return nil
+		}
 		return a.l.changeIndex(a.db, change, repeated)
 	}
 	if a.shard != nil && len(args) > 1 && firstKeyOnly(name) && !a.shard.Has(slotOf(args[1])) {
@@ -231,24 +238,36 @@ func (a *applier) translate(name string, args []string) error {
 			return err
 		}
 		return a.route(idmpRecord)
-	case name == loadValue && len(args) == 3 && !a.l.acceptsPayload(args[2]):
+	case name == loadValue && len(args) == 3 && a.needsConversion(args[2]):
 		payload, expireAt := rdb.PayloadOf(args[2])
 		return a.convert(args, payload, expireAt)
 	case (name == "RESTORE" || name == "RESTORE-ASKING") && len(args) >= 4:
-		if !a.l.acceptsPayload(args[3]) {
+		if a.needsConversion(args[3]) {
 			return a.convert(args, args[3], restoreExpiry(args))
 		}
 	}
 	return a.route(args)
 }
 
-// convert stores a payload whose version the target does not read.
+// needsConversion reports whether the target does not read a payload's version, or the payload
+// names keys that need a prefix.
+func (a *applier) needsConversion(payload string) bool {
+	return !a.l.acceptsPayload(payload) || a.needsPrefix(payload)
+}
+
+// convert stores a payload for which needsConversion is true.
 func (a *applier) convert(args []string, payload string, expireAt int64) error {
 	build := func() (sendErr error) {
-		err := rdb.Convert(args[1], payload, expireAt, a.l.rdbVersion, func(args []string) error {
+		send := func(args []string) error {
 			sendErr = a.route(args)
 			return sendErr
-		})
+		}
+		var err error
+		if a.needsPrefix(payload) {
+			err = seriesCommands(args[1], payload, expireAt, send)
+		} else {
+			err = rdb.Convert(args[1], payload, expireAt, a.l.rdbVersion, send)
+		}
 		if err != nil && sendErr == nil {
 			a.l.fail(args, err.Error())
 			a.l.discard(a.value)
@@ -262,7 +281,14 @@ func (a *applier) convert(args []string, payload string, expireAt int64) error {
 }
 
 // route sends a command to the owner of its keys.
-func (a *applier) route(args []string) error {
+func (a *applier) route(original []string) error {
+	args, err := inNamespace(a.l.Namespace, original)
+	if err != nil {
+		if a.l.fail(original, err.Error()); a.value != nil {
+			a.l.discard(a.value)
+		}
+		return nil
+	}
 	if a.observe(args); a.value != nil {
 		return a.l.extend(a.value, args)
 	}

@@ -30,13 +30,16 @@ func (a *applier) check(args []string) error {
 	}
 	a.l.loaded.Add(1)
 	return a.unwrap(args, func(name string, args []string) (err error) {
-		switch {
+		global := slices.Contains([]string{"FUNCTION", "SCRIPT", "FLUSHALL", "FLUSHDB"}, name)
+		switch _, unconfined := inNamespace(a.l.Namespace, args); {
 		case name == "SELECT" && len(args) == 2:
 			return a.selectDatabase(args[1])
-		case a.missing != nil && !slices.Contains([]string{"FUNCTION", "SCRIPT", "FLUSHALL", "FLUSHDB"}, name):
+		case a.missing != nil && !global:
 			err = a.skip()
 		case a.l.exceedsBulkLen(args):
 			a.l.tooLong(args)
+		case unconfined != nil && !global && flushedSlots(name, args) == nil && !isSyncSlots(name, args):
+			a.l.fail(args, unconfined.Error())
 		default:
 			return nil
 		}

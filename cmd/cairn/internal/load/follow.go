@@ -99,11 +99,10 @@ func (s *Session) openTarget(ctx context.Context) (*Loader, error) {
 	}
 	endpoint := s.Target
 	endpoint.Addr = addr
-	l, err := New(ctx, endpoint)
+	l, err := s.newLoader(ctx, endpoint)
 	if err != nil {
 		return nil, err
 	}
-	l.OnProblem = func(text string) { s.Log("%s", text) }
 	if err := l.startImport(s.imports); err != nil {
 		return nil, l.Close(err)
 	}

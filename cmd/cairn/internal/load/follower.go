@@ -138,7 +138,7 @@ func (f *follower) awaitSnapshot(ctx context.Context, c *sourceCopy) error {
 
 // deleteCopy deletes the data that an earlier copy of this primary has left on the target.
 func (f *follower) deleteCopy(l *Loader) error {
-	if f.shard != nil {
+	if f.shard != nil || l.Namespace != "" {
 		return l.wipe(f.shard, allDatabases)
 	}
 	if err := l.callAll(0, "FLUSHALL"); err != nil || !f.session.ownsFunctions {

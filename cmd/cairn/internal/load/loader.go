@@ -28,6 +28,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/human"
+	"github.com/cairndb/cairn/cmd/cairn/internal/remote"
 	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/server/wire"
 )
@@ -53,6 +54,8 @@ type Loader struct {
 	OnProblem func(text string)
 	// Input, if set before Load, describes the file that the records come from.
 	Input *LeftOut
+	// Namespace, if set before the first command, confines the load; see namespace.go.
+	Namespace remote.Namespace
 
 	caller context.Context // ends with an interrupt, but unlike ctx not with a failure
 	ctx    context.Context

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/cairndb/cairn/cmd/cairn/compare"
+	"github.com/cairndb/cairn/cmd/cairn/internal/remote"
 	"github.com/cairndb/cairn/engine/rdb"
 	"github.com/cairndb/cairn/server/wire"
 )
@@ -19,10 +20,20 @@ type Migration struct {
 	Source, Target wire.Endpoint
 	Replace        bool // delete the target's keys and functions first
 	Verify         bool // compare all keys before reporting success, not a sample
+	// Namespace, if set, confines the copy and Replace to the keys with its prefix.
+	Namespace remote.Namespace
 	// Log reports events and failed commands as they occur. It is called from several goroutines.
 	Log func(format string, args ...any)
 
 	warnNodes sync.Once
+}
+
+func (m *Migration) newLoader(ctx context.Context, target wire.Endpoint) (*Loader, error) {
+	l, err := New(ctx, target)
+	if err == nil {
+		l.Namespace, l.OnProblem = m.Namespace, func(text string) { m.Log("%s", text) }
+	}
+	return l, err
 }
 
 // plan is the result of the checks before a migration.
@@ -141,6 +152,9 @@ func (m *Migration) checkTargetNode(conn *wire.Conn, addr string, source []strin
 	}
 	dbs, err := conn.Databases()
 	if err == nil && len(dbs) > 0 && !m.Replace {
+		if m.Namespace != "" {
+			return m.checkNamespaceEmpty(conn, dbs)
+		}
 		return fmt.Errorf("%s already has keys, but the target must be empty: use --replace to delete all of its data", addr)
 	}
 	return err
@@ -165,6 +179,9 @@ func (m *Migration) emptyTarget(l *Loader) error {
 	if !m.Replace {
 		return nil
 	}
+	if m.Namespace != "" {
+		return l.wipe(nil, allDatabases)
+	}
 	if err := l.callAll(0, "FLUSHALL"); err != nil {
 		return err
 	}
@@ -179,7 +196,7 @@ const (
 // compare compares the two sides, which are reached at the given nodes. It compares a sample,
 // unless Verify is set or uncertainty gives a reason why the copy may be incomplete.
 func (m *Migration) compare(ctx context.Context, sourceAddr, targetAddr string, p *plan, uncertainty error) error {
-	options := compare.Options{IgnoreUnreplicated: p.replicated}
+	options := compare.Options{IgnoreUnreplicated: p.replicated, Namespace: string(m.Namespace)}
 	if p.relativeExpiry {
 		options.TTLTolerance = time.Since(p.started)
 	}

@@ -170,11 +170,12 @@ func (r *rereader) copyKey(a *applier, k staleKey) error {
 		return err
 	}
 	// A skipped command may have written through a rule that the source no longer has.
-	info, err := a.l.call(k.db, slotOf(k.name), "TS.INFO", k.name)
+	stored := a.l.Namespace.Key(k.name)
+	info, err := a.l.call(k.db, slotOf(stored), "TS.INFO", stored)
 	if err != nil {
 		return err
 	}
-	r.markLinks(k.db, info)
+	r.markLinks(k.db, a.l.Namespace, info)
 	for deadline := time.Now().Add(cutoverTimeout); ; {
 		switch write, link, err := r.read(a, k); {
 		case err == nil:
@@ -195,14 +196,18 @@ func (r *rereader) copyKey(a *applier, k staleKey) error {
 }
 
 // markLinks marks the source and the destinations in a reply to TS.INFO.
-func (r *rereader) markLinks(db int, info wire.Value) {
+func (r *rereader) markLinks(db int, n remote.Namespace, info wire.Value) {
+	var linked []string
 	if source := info.Field("sourceKey"); source.Text != "" {
-		r.mark(db, source.Text)
+		linked = append(linked, source.Text)
 	}
 	for _, rule := range info.Field("rules").Elems {
 		if len(rule.Elems) > 0 {
-			r.mark(db, rule.Elems[0].Text)
+			linked = append(linked, rule.Elems[0].Text)
 		}
+	}
+	for _, name := range n.Names(linked) {
+		r.mark(db, name)
 	}
 }
 

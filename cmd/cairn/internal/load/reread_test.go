@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cairndb/cairn/cmd/cairn/internal/remote"
 	"github.com/cairndb/cairn/server/wire"
 	"github.com/cairndb/cairn/tools/testnode"
 )
@@ -24,12 +25,14 @@ func TestNondeterministicWritesAreReread(t *testing.T) {
 	for _, line := range stream { // the source is ahead by the entire stream
 		run(t, source, strings.Replace(line, "| ", "", 1))
 	}
-	for _, interval := range []int{1, len(stream)} {
+	for i, interval := range []int{1, len(stream), len(stream)} {
+		namespace := []remote.Namespace{2: "{app}"}[i]
 		run(t, target, "FLUSHALL")
 		l, err := New(t.Context(), wire.Endpoint{Addr: target.Addr()})
 		if err != nil {
 			t.Fatal(err)
 		}
+		l.Namespace = namespace
 		a := &applier{l: l, live: true, rereader: newRereader(wire.Endpoint{}, source.Addr)}
 		for i := 0; i < len(stream) && err == nil; i++ {
 			replicated, _, _ := strings.Cut(stream[i], "|")
@@ -46,7 +49,7 @@ func TestNondeterministicWritesAreReread(t *testing.T) {
 			"DBSIZE", "TS.RANGE renamed - +", "TS.RANGE sums - + LATEST", "TS.RANGE plain - +", "TS.RANGE left - +", "PEXPIRETIME renamed",
 			"TOPK.LIST added WITHCOUNT", "TOPK.LIST raised WITHCOUNT",
 		} {
-			expect(t, target, read, run(t, source, read).String())
+			expect(t, target, strings.Replace(read, " ", " "+string(namespace), 1), run(t, source, read).String())
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/indexdef"
+	"github.com/cairndb/cairn/cmd/cairn/internal/remote"
 	"github.com/cairndb/cairn/engine/rdb"
 	"github.com/cairndb/cairn/server/wire"
 )
@@ -23,11 +24,10 @@ const scanBatch = 100
 //
 // Writes to the source during the scan may be missed, so all keys are compared if there were any.
 func (m *Migration) Scan(ctx context.Context, show func(loaded int64)) (loaded int64, err error) {
-	l, err := New(ctx, m.Target)
+	l, err := m.newLoader(ctx, m.Target)
 	if err != nil {
 		return 0, err
 	}
-	l.OnProblem = func(text string) { m.Log("%s", text) }
 	p, err := m.prepare(ctx, &l.target)
 	if err == nil && p.unsynced != "" { // Follow needs no such check: the replica rejects PSYNC
 		err = fmt.Errorf("the source %s is a replica that has not synchronized with its primary: wait for that, or use the primary", p.unsynced)
@@ -68,11 +68,10 @@ func (m *Migration) defineIndexes(ctx context.Context, indexes []indexdef.Defini
 	if len(indexes) == 0 {
 		return nil
 	}
-	l, err := New(ctx, m.Target)
+	l, err := m.newLoader(ctx, m.Target)
 	if err != nil {
 		return err
 	}
-	l.OnProblem = func(text string) { m.Log("%s", text) }
 	_, failed, err := l.Load(IndexRecords(indexes), func(int64) {})
 	if err == nil && failed > 0 {
 		err = fmt.Errorf("failed to define the search indexes %s", indexdef.Names(indexes))
@@ -101,9 +100,10 @@ func (m *Migration) writeCounters(ctx context.Context, source *wire.Topology) (c
 	return counters
 }
 
-// scanKeys calls fn with batches of the key names in some databases. The batch's database is
-// selected on conn during the call.
-func scanKeys(conn *wire.Conn, dbs []int, fn func(db int, names []string) error) error {
+// scanKeys calls fn with batches of the key names in some databases of a namespace, without its
+// prefix. The batch's database is selected on conn during the call.
+func scanKeys(conn *wire.Conn, n remote.Namespace, dbs []int, fn func(db int, names []string) error) error {
+	first, last := n.Cursors(conn)
 	selected := 0
 	for _, db := range dbs {
 		if db != selected {
@@ -112,7 +112,7 @@ func scanKeys(conn *wire.Conn, dbs []int, fn func(db int, names []string) error)
 			}
 			selected = db
 		}
-		for cursor := "0"; ; {
+		for cursor := strconv.FormatInt(first, 10); ; {
 			v, err := conn.Must("SCAN", cursor, "COUNT", strconv.Itoa(scanBatch))
 			if err != nil {
 				return err
@@ -120,10 +120,10 @@ func scanKeys(conn *wire.Conn, dbs []int, fn func(db int, names []string) error)
 			if len(v.Elems) != 2 {
 				return errors.New("SCAN: unexpected reply")
 			}
-			if err := fn(db, v.Elems[1].Strings()); err != nil {
+			if err := fn(db, n.Names(v.Elems[1].Strings())); err != nil {
 				return err
 			}
-			if cursor = v.Elems[0].Text; cursor == "0" {
+			if cursor = v.Elems[0].Text; cursor == "0" || v.Elems[0].Int() > last {
 				break
 			}
 		}
@@ -177,7 +177,7 @@ func (s *scanner) node(conn *wire.Conn) error {
 	} else if wire.IsReply(v.Err(), "ERR") || wire.IsReply(v.Err(), "NOPERM") {
 		expiry, s.plan.relativeExpiry = "PTTL", true
 	}
-	err = scanKeys(conn, dbs, func(db int, names []string) error { return s.values(conn, db, names, expiry) })
+	err = scanKeys(conn, "", dbs, func(db int, names []string) error { return s.values(conn, db, names, expiry) })
 	if err == nil {
 		err = s.start()
 	}

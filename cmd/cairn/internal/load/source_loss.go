@@ -60,7 +60,7 @@ func (f *follower) checkCopySize(l *Loader, limit int64) error {
 			if err != nil {
 				return err
 			}
-			return scanKeys(conn, dbs, count)
+			return scanKeys(conn, l.Namespace, dbs, count)
 		})
 	}
 	if wire.IsReply(err, "NOPERM") {

@@ -236,8 +236,16 @@ func (t *target) explainSelect(conn *wire.Conn, db int, reply string) string {
 // allDatabases stands for every database in wipe.
 const allDatabases = -1
 
-// wipe deletes the keys of some slots from a database.
+// wipe deletes the keys of some of the source's slots, or of all for nil, from a database.
 func (l *Loader) wipe(slots *wire.Shard, db int) error {
+	err := l.wipeOnce(slots, db)
+	if err == nil && l.Namespace != "" && l.topology.Cluster {
+		return l.wipeOnce(slots, db) // a scan ends early if the namespace's slot leaves the node
+	}
+	return err
+}
+
+func (l *Loader) wipeOnce(slots *wire.Shard, db int) error {
 	if err := l.awaitAll(); err != nil {
 		return err
 	}
@@ -257,10 +265,10 @@ func (l *Loader) wipe(slots *wire.Shard, db int) error {
 			if err != nil {
 				return err
 			}
-			return scanKeys(conn, dbs, func(db int, names []string) error {
+			return scanKeys(conn, l.Namespace, dbs, func(db int, names []string) error {
 				for _, name := range names {
-					if slot := slotOf(name); slots.Has(slot) {
-						if err := l.send(db, slot, []string{"UNLINK", name}); err != nil {
+					if key := l.Namespace.Key(name); slots == nil || slots.Has(slotOf(name)) {
+						if err := l.send(db, slotOf(key), []string{"UNLINK", key}); err != nil {
 							return err
 						}
 					}
