@@ -38,8 +38,11 @@ func (d *dismissal) retryDelayed() {
 }
 
 // Dismiss permanently stops writes, and answers the requests that are paused, blocked or in flight.
-// It returns within about a second, and should be followed by Shutdown.
+// It takes about a second at most, or a few if proxies are slow to move their subscribers. It
+// should be followed by Shutdown.
 func (s *Server) Dismiss() {
+	awaitSubscribers := s.node.MoveSubscribers()
+	defer awaitSubscribers()
 	d, began := &s.dismissal, time.Now()
 	s.node.Clients.PauseForStop(began)
 	d.active.Store(true)

@@ -126,6 +126,11 @@ func (x *executor) unlocked(c *conn, cmd *command.Command, args [][]byte) verdic
 			return delayed
 		}
 	}
+	if cmd.Name == "cairn.proxy|attach" && x.node.Relay != nil { // learn of all subscribers first
+		if c.wait = x.node.Relay.Greeted(); c.wait != nil {
+			return delayed
+		}
+	}
 	if cmd.Flags&command.Pubsub != 0 && x.node.Relay != nil {
 		if v := x.channels(c, cmd, args); v != proceed {
 			return v

@@ -20,6 +20,7 @@ const (
 	msgServed                      // another executor ran its request
 	msgKill                        // CLIENT KILL
 	msgMail                        // its mailbox has new messages
+	msgSynced                      // its replies no longer wait for other nodes
 	msgPing                        // liveness check
 )
 
@@ -63,6 +64,10 @@ func (l *loop) receive() {
 		case msgMail:
 			if m.c.gen != 0 { // otherwise adopt delivers the messages
 				l.mail = append(l.mail, m.c)
+			}
+		case msgSynced:
+			if !m.c.removed {
+				l.proceed(m.c)
 			}
 		case msgPing:
 			close(m.answer)

@@ -3,6 +3,7 @@ package server
 import (
 	"github.com/cairndb/cairn/server/command"
 	"github.com/cairndb/cairn/server/config"
+	"github.com/cairndb/cairn/server/internal/pubsub/relay"
 )
 
 // Unsolicited messages for a connection wait in its mailbox (server/internal/pubsub) until the
@@ -45,6 +46,34 @@ func (c *conn) finishMessages(start int) {
 	c.takeMail(false)
 }
 
+// finalizeAndSync finalizes c's replies. If the result is not nil, they must not be sent until it
+// is closed: a proxy may send the client's next request to another node, which must neither
+// overtake this connection's messages and keyspace notifications nor miscount its subscriptions.
+func (s *Server) finalizeAndSync(c *conn) <-chan struct{} {
+	wrote, r := c.unstable.joined, s.node.Relay
+	if c.finalize(); !c.Proxied.Load() || r == nil {
+		return nil
+	}
+	scope := c.Messages.TakeUnsynced()
+	if wrote && r.HasProxied() && s.conf.NotifyKeyspaceEvents() != "" {
+		scope |= relay.Publications
+	}
+	if scope == 0 {
+		return nil
+	}
+	return r.Sync(scope)
+}
+
+// awaitSync waits for a result of finalizeAndSync.
+func (s *Server) awaitSync(synced <-chan struct{}) {
+	if synced != nil {
+		select {
+		case <-synced:
+		case <-s.node.Context().Done():
+		}
+	}
+}
+
 // publishOrphans hands the node the messages of a connection that closes before its writes are
 // final, to be published once they are.
 func (s *Server) publishOrphans(c *conn) {
@@ -72,10 +101,12 @@ func (x *executor) announce(c *conn, cmd *command.Command, args [][]byte) verdic
 	if x.node.Relay == nil || !cmd.Subscribes() {
 		return proceed
 	}
-	if c.wait = x.node.Relay.Subscribe(cmd.ChannelKind(), args[1:]); c.wait != nil {
-		return delayed
+	wait := x.node.Relay.Subscribe(cmd.ChannelKind(), args[1:])
+	// A stopping node rejects delayed requests. A proxy's confirmation waits in finalizeAndSync.
+	if wait == nil || c.Proxied.Load() && x.srv.dismissal.active.Load() {
+		return proceed
 	}
-	return proceed
+	return c.delayUntil(wait)
 }
 
 // outputLimit returns the output buffer limit that applies to c.

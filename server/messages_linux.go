@@ -3,6 +3,22 @@ package server
 // notifyMail implements connDriver.
 func (*epollDriver) notifyMail(c *conn) { c.loop.Load().post(message{c: c, kind: msgMail}) }
 
+// finalize finalizes c's replies, and reports whether they may be sent now. If not, it parks c, and
+// proceed is called once the other nodes have caught up.
+func (l *loop) finalize(c *conn) bool {
+	synced := l.srv.finalizeAndSync(c)
+	if synced == nil {
+		return true
+	}
+	c.phase = waiting
+	c.account()
+	l.watches.Go(func() {
+		l.srv.awaitSync(synced)
+		l.post(message{c: c, kind: msgSynced})
+	})
+	return false
+}
+
 // deliverAll delivers mailbox messages. It runs after replies are sent, so that publishers can
 // continue while subscribers receive their messages.
 func (l *loop) deliverAll() {

@@ -229,7 +229,7 @@ func (d *netDriver) process(c *conn) bool {
 		if c.killed.Load() || !d.srv.mayReply(c) {
 			return false
 		}
-		c.finalize()
+		d.srv.awaitSync(d.srv.finalizeAndSync(c))
 		c.takeMail(false)
 		if !d.send(c) {
 			return false

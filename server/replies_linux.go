@@ -97,7 +97,9 @@ func (l *loop) proceed(c *conn) {
 		l.close(c)
 		return
 	}
-	c.finalize()
+	if !l.finalize(c) {
+		return
+	}
 	c.phase = serving
 	switch c.v {
 	case wouldBlock:
@@ -145,9 +147,11 @@ func (l *loop) handOver(c *conn) {
 	}
 	ready := len(c.Out.Buf)
 	if c.unstable.joined && l.x.awaits(c) {
-		ready = c.unstable.start
-	} else {
-		c.finalize()
+		if ready = c.unstable.start; c.Messages.Unsynced() {
+			ready = 0
+		}
+	} else if !l.finalize(c) {
+		return
 	}
 	if !l.write(c, ready) {
 		return

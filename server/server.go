@@ -290,6 +290,7 @@ func (s *Server) drain(ctx context.Context) {
 	s.serving.Wait()
 	// A replica that is still behind catches up after this node restarts.
 	_ = s.node.Replication.AwaitReplicas(ctx)
+	s.node.FlushMessages(ctx)
 	_ = s.node.Replication.Close() // returns nil
 	s.replicas.Wait()
 	s.node.Close()

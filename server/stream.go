@@ -136,7 +136,7 @@ func (x *executor) waitToStream(c *conn) bool {
 	if x.waitSendable(x.srv.node.Context(), x.store, c) != "" || !x.srv.mayReply(c) {
 		return false
 	}
-	c.finalize()
+	x.srv.awaitSync(x.srv.finalizeAndSync(c))
 	return true
 }
 

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/cairndb/cairn/server/internal/pubsub"
+	"github.com/cairndb/cairn/server/internal/pubsub/relay"
 )
 
 // Messages is a connection's state for out-of-band messages: those that its commands publish and
@@ -22,6 +23,7 @@ type Messages struct {
 	// received locates messages from other connections in Out.Buf, among replies that may be
 	// retracted.
 	received []span
+	unsynced relay.Scope // see SyncPeers
 }
 
 type span struct{ from, to int }
@@ -42,13 +44,43 @@ func (c *Ctx) SubscriberMailbox() *pubsub.Mailbox {
 	m, box := c.messages(), c.Inbox()
 	if !box.Subscribed() {
 		m.excludeDeferred(box)
+		box.Proxied = c.Proxied.Load()
 	}
 	return box
 }
 
+// CoversCluster reports whether the connection sees the whole cluster's subscriptions of a kind.
+func (c *Ctx) CoversCluster(kind pubsub.Kind) bool {
+	return c.Proxied.Load() && kind != pubsub.Shard && c.Node.Relay != nil
+}
+
+// SyncPeers makes the reply wait for relay.Relay.Sync. Further requests run meanwhile, so that a
+// pipeline waits once.
+func (c *Ctx) SyncPeers(scope relay.Scope) { c.messages().unsynced |= scope }
+
+// Unsynced reports whether a reply has yet to wait because of SyncPeers.
+func (m *Messages) Unsynced() bool { return m != nil && m.unsynced != 0 }
+
+// TakeUnsynced returns the scopes that were passed to SyncPeers since the last call.
+func (m *Messages) TakeUnsynced() (scope relay.Scope) {
+	if m != nil {
+		scope, m.unsynced = m.unsynced, 0
+	}
+	return scope
+}
+
 // Publish sends a message to all subscribers of a channel, and returns the number of deliveries to
-// the current subscribers on this node. The caller may reuse channel and payload afterwards.
-func (c *Ctx) Publish(kind pubsub.Kind, channel, payload []byte) int {
+// the current subscribers on this node, or on all nodes if CoversCluster. The caller may reuse
+// channel and payload afterwards.
+func (c *Ctx) Publish(kind pubsub.Kind, channel, payload []byte) (n int) {
+	if c.CoversCluster(kind) {
+		c.SyncPeers(relay.Publications)
+		n = c.Node.Relay.Receivers(channel) // first, because a subscriber may leave on receipt
+	}
+	return n + c.publish(kind, channel, payload)
+}
+
+func (c *Ctx) publish(kind pubsub.Kind, channel, payload []byte) int {
 	if !c.nested && !c.revocable() {
 		return c.Node.Hub.Publish(kind, channel, payload)
 	}
@@ -75,10 +107,10 @@ func (c *Ctx) ExceedsDeferLimit(size int) bool {
 }
 
 // Notify publishes a notice once the connection's writes so far can no longer be rolled back. The
-// connection itself receives it after its current reply.
+// connection itself receives it after its current reply, unless it needs the notice's stamp.
 func (c *Ctx) Notify(n pubsub.Notice) {
 	m := c.messages()
-	if box := c.Mailbox.Load(); n.To == nil && n.Except == nil && box != nil {
+	if box := c.Mailbox.Load(); n.To == nil && n.Except == nil && box != nil && !box.Proxied {
 		m.own = append(m.own, m.hub.MessagesFor(box, n.Kind, n.Channel, n.Payload)...)
 		n.Except = box
 	}

@@ -1,18 +1,14 @@
 package node
 
 import (
-	"slices"
 	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/cairndb/cairn/cluster"
-	"github.com/cairndb/cairn/cluster/slotmap"
 	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/engine/wake"
-	"github.com/cairndb/cairn/server/internal/pubsub"
 )
 
 // Events queues keyspace notifications between the store's commits and subscribers. Events are held
@@ -40,9 +36,9 @@ type Events struct {
 	byKey      bool         // flag K; byName is flag E
 	byName     bool
 	subkeys    subkeyChannels
-	subscribed bool                      // there may be subscribers
-	channel    []byte                    // scratch
-	recipients func(slotmap.NodeID) bool // selects the other nodes to notify; nil for all
+	subscribed bool   // there may be subscribers
+	channel    []byte // scratch
+	shardOnly  bool   // cluster-keyspace-events is off
 }
 
 // eventBatch holds the events of one commit, which depend on the log up to end.
@@ -161,11 +157,7 @@ func (e *Events) Release() {
 	defer e.publishMu.Unlock()
 	n := e.node
 	e.subscribed = n.Hub.Mailboxes() > 0 || n.Relay != nil && n.Relay.HasSubscribers() || n.Relay == nil && n.Replication.HasSubscribers()
-	if n.Relay != nil && !n.Config.ClusterKeyspaceEvents() {
-		e.recipients = n.replicas()
-	} else {
-		e.recipients = nil
-	}
+	e.shardOnly = !n.Config.ClusterKeyspaceEvents()
 	final, lost := e.takeFinal()
 	for _, batch := range final {
 		batch.Each(e.emit)
@@ -237,21 +229,6 @@ func (e *Events) emit(class engine.EventClass, name string, db int, key []byte) 
 	}
 }
 
-// publish delivers a message to local subscribers, and forwards it to the node's replicas or to all
-// nodes.
 func (e *Events) publish(channel, payload []byte) {
-	e.node.Hub.Deliver(pubsub.Channel, channel, payload)
-	if e.node.Relay != nil {
-		e.node.Relay.Forward(e.recipients, pubsub.Channel, channel, payload)
-	} else {
-		e.node.Replication.forward(pubsub.Channel, channel, payload)
-	}
-}
-
-// replicas returns a function that reports whether a node is a replica of this one.
-func (n *Node) replicas() func(slotmap.NodeID) bool {
-	replicas := n.View().Replicas(n.View().Self().ID)
-	return func(id slotmap.NodeID) bool {
-		return slices.ContainsFunc(replicas, func(o *cluster.Node) bool { return o.ID == id })
-	}
+	e.node.Hub.PublishEvent(channel, payload, e.shardOnly)
 }

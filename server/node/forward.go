@@ -16,13 +16,13 @@ const forwardHeaderLen = 5
 func (n *Node) ForwardsMessages() bool { return n.Relay != nil || n.Replication.HasSubscribers() }
 
 // forward sends a message to the subscribers on this primary's replicas. It implements Hub.Forward.
-func (r *Replication) forward(kind pubsub.Kind, channel, payload []byte) {
+func (r *Replication) forward(p pubsub.Publication) {
 	if !r.HasSubscribers() {
 		return
 	}
-	head := [forwardHeaderLen]byte{byte(kind)}
-	binary.LittleEndian.PutUint32(head[1:], uint32(len(channel)))
-	r.Publish(head[:], channel, payload)
+	head := [forwardHeaderLen]byte{byte(p.Kind)}
+	binary.LittleEndian.PutUint32(head[1:], uint32(len(p.Channel)))
+	r.Publish(head[:], p.Channel, p.Payload)
 }
 
 // primaryMessageHandler returns the handler for messages that the primary forwards, or nil in a
@@ -37,7 +37,7 @@ func (n *Node) primaryMessageHandler() func(message []byte) {
 		}
 		size := binary.LittleEndian.Uint32(message[1:])
 		if rest := message[forwardHeaderLen:]; uint64(size) <= uint64(len(rest)) {
-			n.Hub.Deliver(pubsub.Kind(message[0]), rest[:size], rest[size:])
+			n.Hub.Deliver(pubsub.Publication{Kind: pubsub.Kind(message[0]), Channel: rest[:size], Payload: rest[size:]})
 		}
 	}
 }

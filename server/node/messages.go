@@ -16,6 +16,12 @@ type deferredNotices struct {
 	running bool
 }
 
+func (l *deferredNotices) pending() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.running
+}
+
 // deferredNotice holds notices that wait for a log offset to become final; see waitFinal.
 type deferredNotice struct {
 	store   *engine.Store

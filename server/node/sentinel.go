@@ -111,7 +111,7 @@ type sentinelEvents struct {
 // announce publishes the changes from one state to the next to this node's subscribers.
 func (n *Node) announce(name string, from, to *shardState) {
 	sentinelEvents{name, func(channel, payload string) {
-		n.Hub.Deliver(pubsub.Channel, []byte(channel), []byte(payload))
+		n.Hub.Deliver(pubsub.Publication{Channel: []byte(channel), Payload: []byte(payload)})
 	}}.changes(from, to)
 }
 

@@ -14,8 +14,14 @@ import (
 func (n *Node) startRelay() {
 	n.Relay = relay.New(relay.Options{
 		Hub: n.Hub, Peers: n.Cluster.Reachable, Dial: n.Cluster.DialMessages, Tick: n.FollowShards, Logger: n.Logger,
+		IsReplica: func(id slotmap.NodeID) bool {
+			view := n.View()
+			peer := view.Node(id)
+			return peer != nil && peer.Primary == view.Self().ID
+		},
 	})
 	n.Cluster.HandleMessages(n.Relay.Serve)
+	n.Relay.Greet()
 }
 
 // shardChannels tracks slot ownership for shard channels, which are served by the shard that owns

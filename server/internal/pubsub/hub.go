@@ -9,6 +9,9 @@
 //     It never blocks: a full mailbox is closed instead.
 //   - The owner of the subscriber's connection is woken once for all new messages, and writes them
 //     between two replies (Mailbox.Take).
+//
+// Subscribers behind a proxy also receive the lines that let it move them between nodes
+// (proxied.go), and the hub reports subscriber counts for the other nodes (counts.go).
 package pubsub
 
 import (
@@ -36,24 +39,39 @@ const (
 
 // Hub is the registry of a node's subscriptions. The zero value is ready for use.
 //
-// Lock order: Hub.mu, then Mailbox.mu, then any lock that is taken to wake a connection.
+// Lock order: Hub.stampMu, Hub.mu, Mailbox.mu, then any lock that is taken to wake a connection.
 type Hub struct {
 	// Limit is the maximum number of bytes queued in a mailbox before it is closed; 0 is unlimited.
 	Limit atomic.Int64
-	// Forward, if set, receives each message that Publish and Dispatch deliver to local
-	// subscribers, for delivery to other nodes. It must be set before anything is published.
-	Forward func(kind Kind, channel, payload []byte)
+
+	// The optional functions below connect the hub to other nodes, and are set before it is used.
+
+	// Forward receives each message that is published on this node.
+	Forward func(Publication)
+	// ProxiedElsewhere reports whether another node has a proxied subscriber for a global channel.
+	ProxiedElsewhere func(channel []byte) bool
+	// OnChange is called when TakeChanges has a result again. It must not block.
+	OnChange func()
+
+	hasProxied atomic.Bool // proxied is not empty
+
+	stampMu sync.Mutex
+	stamp   Stamp // of the last numbered publication
 
 	mu       sync.RWMutex
 	topics   [kinds]map[string]*topic
-	patterns []*topic // the topics of kind Pattern
-	boxes    int      // number of mailboxes with a subscription
+	patterns []*topic              // the topics of kind Pattern
+	boxes    int                   // number of mailboxes with a subscription
+	proxied  map[*Mailbox]struct{} // those of them that are proxied
+	leaving  int                   // calls of AnnounceLeaving that have not ended
+	changed  map[topicKey]*topic   // see TakeChanges
 }
 
 // topic is a channel or pattern that has subscribers.
 type topic struct {
 	name        string
 	subscribers []*subscription
+	proxied     int // number of proxied subscribers
 	index       int // index in Hub.patterns, for a pattern
 }
 
@@ -90,6 +108,12 @@ func (h *Hub) Subscribe(m *Mailbox, kind Kind, name []byte) (added bool) {
 	if m.total() == 1 {
 		h.boxes++
 	}
+	if m.Proxied {
+		if t.proxied++; m.total() == 1 {
+			h.addProxied(m)
+		}
+	}
+	h.noteChange(kind, t)
 	return true
 }
 
@@ -132,6 +156,12 @@ func (h *Hub) remove(s *subscription, kind Kind) {
 			h.closePattern(t)
 		}
 	}
+	if s.box.Proxied {
+		if t.proxied--; s.box.total() == 1 {
+			h.removeProxied(s.box)
+		}
+	}
+	h.noteChange(kind, t)
 	delete(s.box.subs[kind], t.name)
 	s.box.counts[kind].Add(-1)
 	s.box.subBytes.Add(-t.subscriptionBytes())
@@ -220,10 +250,24 @@ func matches(pattern *topic, channel []byte) bool {
 // Publish delivers a message to the current subscribers on this and other nodes, and returns the
 // number of local deliveries.
 func (h *Hub) Publish(kind Kind, channel, payload []byte) int {
-	if h.Forward != nil {
-		h.Forward(kind, channel, payload)
+	return h.publish(&Publication{Kind: kind, Channel: channel, Payload: payload}, nil)
+}
+
+// PublishEvent is like Publish, for a keyspace notification. See Publication for shardOnly.
+func (h *Hub) PublishEvent(channel, payload []byte, shardOnly bool) {
+	h.publish(&Publication{Channel: channel, Payload: payload, ShardOnly: shardOnly}, nil)
+}
+
+func (h *Hub) publish(p *Publication, except *Mailbox) int {
+	if p.Kind == Channel && h.needsStamp(p.Channel) {
+		h.stampMu.Lock()
+		defer h.stampMu.Unlock()
+		p.Stamp = h.nextStamp()
 	}
-	return h.deliver(kind, channel, payload, nil)
+	if h.Forward != nil {
+		h.Forward(*p)
+	}
+	return h.deliver(p, except)
 }
 
 // Dispatch delivers notices to their recipients, in order.
@@ -234,41 +278,46 @@ func (h *Hub) Dispatch(notices []Notice) {
 			n.To.Post(n.Text, h.Limit.Load())
 			continue
 		}
-		if h.Forward != nil {
-			h.Forward(n.Kind, n.Channel, n.Payload)
-		}
-		h.deliver(n.Kind, n.Channel, n.Payload, n.Except)
+		h.publish(&Publication{Kind: n.Kind, Channel: n.Channel, Payload: n.Payload}, n.Except)
 	}
 }
 
-// Deliver delivers a message that was published on another node to the local subscribers.
-func (h *Hub) Deliver(kind Kind, channel, payload []byte) {
-	if kind == Channel || kind == Shard {
-		h.deliver(kind, channel, payload, nil)
+// Deliver delivers a message to the local subscribers only.
+func (h *Hub) Deliver(p Publication) {
+	if p.Kind == Channel || p.Kind == Shard {
+		h.deliver(&p, nil)
 	}
 }
 
 // deliver posts a message to the mailboxes of all subscribers of the channel, other than except.
-func (h *Hub) deliver(kind Kind, channel, payload []byte, except *Mailbox) (n int) {
+func (h *Hub) deliver(p *Publication, except *Mailbox) (n int) {
 	limit := h.Limit.Load()
 	h.mu.RLock()
 	defer h.mu.RUnlock()
-	if t := h.topics[kind][string(channel)]; t != nil {
-		n += t.deliver(message(kind, channel, payload), limit, except)
+	if t := h.topics[p.Kind][string(p.Channel)]; t != nil {
+		n += t.deliver(p, message(p.Kind, p.Channel, p.Payload), limit, except)
 	}
-	if kind == Channel {
-		for _, p := range h.patterns {
-			if matches(p, channel) {
-				n += p.deliver(patternMessage(p.name, channel, payload), limit, except)
+	if p.Kind == Channel {
+		for _, t := range h.patterns {
+			if matches(t, p.Channel) {
+				n += t.deliver(p, patternMessage(t.name, p.Channel, p.Payload), limit, except)
 			}
 		}
 	}
 	return n
 }
 
-func (t *topic) deliver(m *Message, limit int64, except *Mailbox) int {
+func (t *topic) deliver(p *Publication, m *Message, limit int64, except *Mailbox) int {
+	var stamped *Message
+	if t.proxied > 0 {
+		stamped = m.stamped(p.Stamp)
+	}
 	for _, s := range t.subscribers {
-		if s.box != except {
+		switch {
+		case s.box == except:
+		case s.box.Proxied:
+			s.box.Post(stamped, limit)
+		case !p.ProxiedOnly:
 			s.box.Post(m, limit)
 		}
 	}
@@ -300,12 +349,17 @@ func (h *Hub) Active(kind Kind, pattern []byte) []string {
 	defer h.mu.RUnlock()
 	var names []string
 	for name := range h.topics[kind] {
-		if pattern == nil || glob.MatchAll(pattern) || glob.Match(pattern, []byte(name), false) {
+		if Selects(pattern, name) {
 			names = append(names, name)
 		}
 	}
 	slices.Sort(names)
 	return names
+}
+
+// Selects reports whether Active lists a name for pattern.
+func Selects(pattern []byte, name string) bool {
+	return pattern == nil || glob.MatchAll(pattern) || glob.Match(pattern, []byte(name), false)
 }
 
 // Subscribers returns the number of subscribers to exactly this name.

@@ -17,6 +17,8 @@ type Mailbox struct {
 	// Memory, if set before the first Post, accounts for the messages of a mailbox whose subscriber
 	// has fallen behind.
 	Memory *budget.Budget
+	// Proxied marks a proxy's connection. The owner may change it while there is no subscription.
+	Proxied bool
 
 	mu         sync.Mutex
 	queued     []entry // posted since the last refill

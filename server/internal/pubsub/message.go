@@ -11,7 +11,8 @@ type Message struct {
 	text  []byte // RESP3 encoding
 	plain []byte // RESP2 encoding; nil if it differs only in the first byte, '*' for '>'
 
-	subscribersOnly bool // in RESP2, only connections with a subscription receive it
+	subscribersOnly bool  // in RESP2, only connections with a subscription receive it
+	stampLen        uint8 // length of the line that precedes the value; see stamped
 
 	holders atomic.Int32 // mailboxes that account for it; see Mailbox.hold
 }
@@ -19,6 +20,17 @@ type Message struct {
 // NewMessage returns a message for the complete RESP3 value text. plain is its RESP2 encoding; if
 // plain is nil, a push is sent as an array.
 func NewMessage(text, plain []byte) *Message { return &Message{text: text, plain: plain} }
+
+// Publication is a message on its way to the subscribers of a channel.
+type Publication struct {
+	Kind Kind
+	// ShardOnly is set on the publishing node, and makes the message ProxiedOnly in other shards.
+	ShardOnly bool
+	// ProxiedOnly withholds the message from subscribers that are not proxied.
+	ProxiedOnly      bool
+	Channel, Payload []byte
+	Stamp            Stamp
+}
 
 // Notice is a message whose delivery is deferred until the writes that it describes can no longer
 // be lost. It goes to the subscribers that the channel has at that time or, if To is set, to one
@@ -46,9 +58,9 @@ func (m *Message) encoding(proto3 bool) []byte {
 
 // appendPart appends the bytes [from, to) of the message's encoding.
 func (m *Message) appendPart(buf []byte, proto3 bool, from, to int) []byte {
-	at := len(buf)
+	at := len(buf) + int(m.stampLen) - from // of the first byte of the value
 	buf = append(buf, m.encoding(proto3)[from:to]...)
-	if !proto3 && from == 0 && at < len(buf) && buf[at] == '>' {
+	if !proto3 && from <= int(m.stampLen) && at < len(buf) && buf[at] == '>' {
 		buf[at] = '*'
 	}
 	return buf

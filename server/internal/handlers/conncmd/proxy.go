@@ -29,6 +29,11 @@ var proxyCommands = []*command.Command{{
 			Args:       []arg.Doc{arg.String("prefix")},
 		},
 		{
+			Name: "cairn.proxy|sync", Arity: 2, Flags: proxyFlags | command.AllowSubscribed, Run: proxySync,
+			Categories: []string{"connection"}, Group: "connection", Since: "0.5.0", Complexity: "O(N) where N is the number of nodes",
+			Summary: "Waits until a subscriber has received the messages that any node has published so far.",
+		},
+		{
 			// It has no further category, so that +@connection and +@fast do not grant it.
 			Name: "cairn.proxy|ticket", Arity: 2, Flags: clientAdminFlags | command.NoMulti, Run: proxyTicket,
 			Group: "connection", Since: "0.5.0", Complexity: "O(1)",

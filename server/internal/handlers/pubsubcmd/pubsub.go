@@ -1,8 +1,11 @@
 package pubsubcmd
 
 import (
+	"slices"
+
 	"github.com/cairndb/cairn/server/command"
 	"github.com/cairndb/cairn/server/internal/pubsub"
+	"github.com/cairndb/cairn/server/internal/pubsub/relay"
 )
 
 func publish(c *command.Ctx)  { publishTo(c, pubsub.Channel) }
@@ -42,6 +45,14 @@ func subscribeAll(c *command.Ctx, kind pubsub.Kind) {
 		c.Node.Hub.Subscribe(box, kind, name)
 		c.ConfirmSubscription(pubsub.Subscribed(kind, name, subscriptionCount(box, kind)))
 	}
+	syncCounts(c, kind)
+}
+
+// syncCounts makes the confirmation wait until the change is counted on all nodes.
+func syncCounts(c *command.Ctx, kind pubsub.Kind) {
+	if c.CoversCluster(kind) {
+		c.SyncPeers(relay.Subscriptions)
+	}
 }
 
 // unsubscribeAll unsubscribes from all arguments, or from everything if there are none. Messages
@@ -60,6 +71,7 @@ func unsubscribeAll(c *command.Ctx, kind pubsub.Kind) {
 	for _, name := range names {
 		if box != nil && c.Node.Hub.Unsubscribe(box, kind, name) {
 			c.MailFirst() // the client expects no messages after unsubscribing
+			syncCounts(c, kind)
 		}
 		c.ConfirmSubscription(pubsub.Unsubscribed(kind, name, subscriptionCount(box, kind)))
 	}
@@ -89,11 +101,27 @@ func activeChannels(c *command.Ctx, kind pubsub.Kind) {
 	if len(c.Args) == 3 {
 		pattern = c.Args[2]
 	}
-	names := c.Node.Hub.Active(kind, pattern)
+	names, ok := active(c, kind, pattern)
+	if !ok {
+		c.Out.Error("ERR the cluster's channel names are too many or too long to list; ask each node")
+		return
+	}
 	c.Out.Array(len(names))
 	for _, name := range names {
 		c.Out.BulkString(name)
 	}
+}
+
+// active returns the sorted names that have subscribers. For ok, see relay.Relay.Active.
+func active(c *command.Ctx, kind pubsub.Kind, pattern []byte) (names []string, ok bool) {
+	names = c.Node.Hub.Active(kind, pattern)
+	if !c.CoversCluster(kind) {
+		return names, true
+	}
+	remote, ok := c.Node.Relay.Active(kind, pattern)
+	names = append(names, remote...)
+	slices.Sort(names)
+	return slices.Compact(names), ok
 }
 
 func pubsubNumSub(c *command.Ctx)      { subscribers(c, pubsub.Channel) }
@@ -103,11 +131,22 @@ func subscribers(c *command.Ctx, kind pubsub.Kind) {
 	c.Out.Array(2 * (len(c.Args) - 2))
 	for _, name := range c.Args[2:] {
 		c.Out.Bulk(name)
-		c.Out.Int(int64(c.Node.Hub.Subscribers(kind, name)))
+		n := c.Node.Hub.Subscribers(kind, name)
+		if c.CoversCluster(kind) {
+			n += c.Node.Relay.Subscribers(name)
+		}
+		c.Out.Int(int64(n))
 	}
 }
 
-func pubsubNumPat(c *command.Ctx) { c.Out.Int(int64(c.Node.Hub.Len(pubsub.Pattern))) }
+func pubsubNumPat(c *command.Ctx) {
+	n := c.Node.Hub.Len(pubsub.Pattern)
+	if c.CoversCluster(pubsub.Pattern) {
+		names, _ := active(c, pubsub.Pattern, nil) // patterns are always known
+		n = len(names)
+	}
+	c.Out.Int(int64(n))
+}
 
 func pubsubHelp(c *command.Ctx) {
 	c.ReplyHelp("PUBSUB",

@@ -15,6 +15,11 @@ const (
 	frameInterest = 'w'
 	frameAck      = 'k'
 	frameMessage  = 'm'
+	frameStamped  = 's'
+	frameCount    = 'c'
+	frameProbe    = 'p'
+	frameReceipt  = 'r'
+	frameGreeting = 'g'
 )
 
 const (
@@ -70,15 +75,68 @@ func appendInterest(b []byte, seq uint64, changes []change) []byte {
 	})
 }
 
-func appendAck(b []byte, seq uint64) []byte {
-	return frame(b, frameAck, func(b []byte) []byte { return binary.BigEndian.AppendUint64(b, seq) })
+// appendSeq appends a frame whose body is a sequence number.
+func appendSeq(b []byte, kind byte, seq uint64) []byte {
+	return frame(b, kind, func(b []byte) []byte { return binary.BigEndian.AppendUint64(b, seq) })
 }
 
-func messageFrame(kind pubsub.Kind, channel, payload []byte) []byte {
-	return frame(make([]byte, 0, 10+len(channel)+len(payload)), frameMessage, func(b []byte) []byte {
-		b = binary.BigEndian.AppendUint32(append(b, byte(kind)), uint32(len(channel)))
-		return append(append(b, channel...), payload...)
+// stampSize is the size of the fields that only a stamped message has.
+const stampSize = 17
+
+func messageFrame(p pubsub.Publication) []byte {
+	kind, size := byte(frameMessage), 10+len(p.Channel)+len(p.Payload)
+	if p.Stamp.Seq != 0 {
+		kind, size = frameStamped, size+stampSize
+	}
+	return frame(make([]byte, 0, size), kind, func(b []byte) []byte {
+		if kind == frameStamped {
+			b = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, p.Stamp.Origin), p.Stamp.Seq)
+			if b = append(b, 0); p.ProxiedOnly {
+				b[len(b)-1] = 1
+			}
+		}
+		b = binary.BigEndian.AppendUint32(append(b, byte(p.Kind)), uint32(len(p.Channel)))
+		return append(append(b, p.Channel...), p.Payload...)
 	})
+}
+
+// parseMessage decodes the body of a messageFrame. The result refers to b.
+func parseMessage(kind byte, b []byte) (p pubsub.Publication, ok bool) {
+	if kind == frameStamped {
+		if len(b) < stampSize {
+			return p, false
+		}
+		p.Stamp = pubsub.Stamp{Origin: binary.BigEndian.Uint64(b), Seq: binary.BigEndian.Uint64(b[8:])}
+		p.ProxiedOnly, b = b[16] != 0, b[stampSize:]
+	}
+	if len(b) < 5 {
+		return p, false
+	}
+	size, rest := binary.BigEndian.Uint32(b[1:]), b[5:]
+	if uint64(size) > uint64(len(rest)) {
+		return p, false
+	}
+	p.Kind, p.Channel, p.Payload = pubsub.Kind(b[0]), rest[:size], rest[size:]
+	return p, true
+}
+
+func appendCount(b []byte, c pubsub.Count) []byte {
+	return frame(b, frameCount, func(b []byte) []byte {
+		b = binary.BigEndian.AppendUint64(append(b, byte(c.Kind)), hash(c.Kind, c.Name))
+		b = binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint32(b, uint32(c.Subscribers)), uint32(c.Proxied))
+		if c.Kind == pubsub.Channel && len(c.Name) > maxName {
+			return b
+		}
+		return append(b, c.Name...)
+	})
+}
+
+func parseCount(b []byte) (kind pubsub.Kind, hash uint64, c count, err error) {
+	if len(b) < 17 || pubsub.Kind(b[0]) > pubsub.Pattern {
+		return 0, 0, c, errFrame
+	}
+	c = count{binary.BigEndian.Uint32(b[9:]), binary.BigEndian.Uint32(b[13:]), string(b[17:])}
+	return pubsub.Kind(b[0]), binary.BigEndian.Uint64(b[1:]), c, nil
 }
 
 // nextChange decodes the first change in b, which has either a hash or a pattern.

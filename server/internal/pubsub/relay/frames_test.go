@@ -78,7 +78,7 @@ func TestMalformedFrames(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		hub, r := node(t, nil)
 		subscribe := appendInterest(nil, 1, []change{{true, topic{pubsub.Channel, "news"}}})
-		ack, message := appendAck(nil, 1), messageFrame(pubsub.Channel, []byte("news"), []byte("x"))
+		ack, message := appendSeq(nil, frameAck, 1), messageFrame(pubsub.Publication{Channel: []byte("news"), Payload: []byte("x")})
 		healthy := subscribingPeer(t, r)
 		healthy.exchange(subscribe)
 
@@ -100,6 +100,8 @@ func TestMalformedFrames(t *testing.T) {
 		}
 		for name, input := range map[string][]byte{
 			"oversized frame":       oversized,
+			"truncated count":       rawFrame(frameCount, "\x00"+seqOne),
+			"count of unknown kind": rawFrame(frameCount, "\x02"+seqOne+seqOne),
 			"truncated change":      rawFrame(frameInterest, seqOne+"+\x00"),
 			"truncated hash":        rawFrame(frameInterest, seqOne+"+\x00123456"),
 			"truncated pattern":     rawFrame(frameInterest, seqOne+"+\x01\xff\xff\xff\xff*"),
@@ -166,10 +168,13 @@ func TestMalformedMessages(t *testing.T) {
 				t.Fatalf("%q: closed: %v, delivered: %v", body, closed, box.Pending())
 			}
 		}
+		if _, closed := p.exchange(rawFrame(frameStamped, seqOne+seqOne)); closed || box.Pending() {
+			t.Fatalf("truncated stamp: closed: %v, delivered: %v", closed, box.Pending())
+		}
 		if _, closed := p.exchange(oversized); !closed || box.Pending() {
 			t.Fatalf("oversized frame: closed: %v, delivered: %v", closed, box.Pending())
 		}
-		(<-dialed).exchange(messageFrame(pubsub.Channel, []byte("news"), []byte("x")))
+		(<-dialed).exchange(messageFrame(pubsub.Publication{Channel: []byte("news"), Payload: []byte("x")}))
 		if got := box.Take(nil, true, 1<<10); !bytes.HasSuffix(got, []byte("$4\r\nnews\r\n$1\r\nx\r\n")) {
 			t.Errorf("after reconnecting: got %q", got)
 		}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/binary"
 	"net"
+	"sync/atomic"
 	"time"
 
 	"github.com/cairndb/cairn/cluster/slotmap"
@@ -29,25 +30,30 @@ type link struct {
 	to     slotmap.NodeID
 	ctx    context.Context
 	cancel context.CancelFunc
-	wake   chan struct{} // signals that there are changes to send
+	wake   chan struct{} // signals that there is something to send
+	redial chan struct{} // ends the backoff
+	acks   acks          // of Relay.seq
+	probed atomic.Uint64 // the last probe on the current stream
 
 	// Guarded by Relay.mu:
-	changes []change // not yet sent to the peer
-	acked   uint64   // highest seq that the peer has acknowledged
-	failed  bool     // the last connection or attempt failed
+	connected bool
+	changes   []change       // not yet sent to the peer
+	counts    []pubsub.Count // likewise
 }
 
 func newLink(r *Relay, to slotmap.NodeID) *link {
-	l := &link{r: r, to: to, wake: make(chan struct{}, 1)}
+	l := &link{r: r, to: to, wake: make(chan struct{}, 1), redial: make(chan struct{}, 1)}
 	l.ctx, l.cancel = context.WithCancel(r.ctx)
 	r.wg.Go(l.run)
 	return l
 }
 
-// announce queues changes for the peer. The caller holds Relay.mu.
-func (l *link) announce(changes []change) {
-	l.changes = append(l.changes, changes...)
-	wake.Notify(l.wake)
+// announce queues changes and counts for the peer. The caller holds Relay.mu.
+func (l *link) announce(changes []change, counts []pubsub.Count) {
+	if l.connected { // otherwise, announceAll covers them
+		l.changes, l.counts = append(l.changes, changes...), append(l.counts, counts...)
+		wake.Notify(l.wake)
+	}
 }
 
 // run keeps the stream open, reconnecting as needed, until the link is canceled.
@@ -59,10 +65,13 @@ func (l *link) run() {
 			l.serve(conn)
 		}
 		l.r.mu.Lock()
-		l.failed, l.acked = true, 0
-		l.r.confirmWaiters()
+		l.connected, l.changes, l.counts = false, nil, nil
 		l.r.mu.Unlock()
-		if wake.Sleep(l.ctx, backoff) != nil {
+		l.acks.setFailed(true)
+		select {
+		case <-time.After(backoff):
+		case <-l.redial:
+		case <-l.ctx.Done():
 			return
 		}
 	}
@@ -74,6 +83,7 @@ func (l *link) serve(conn net.Conn) {
 	defer stop()
 	writerDone := make(chan struct{})
 	ended := make(chan struct{})
+	l.probed.Store(0)
 	l.announceAll()
 	l.r.wg.Go(func() {
 		defer close(writerDone)
@@ -85,43 +95,51 @@ func (l *link) serve(conn net.Conn) {
 	<-writerDone
 }
 
-// announceAll queues all current interests for the peer.
+// announceAll queues all current interests and counts for the peer.
 func (l *link) announceAll() {
 	l.r.mu.Lock()
 	defer l.r.mu.Unlock()
-	l.changes = l.changes[:0]
+	l.connected, l.counts = true, l.r.o.Hub.Counts()
 	for t := range l.r.interests {
 		l.changes = append(l.changes, change{true, t})
 	}
-	l.failed = false
+	l.acks.setFailed(false)
 	wake.Notify(l.wake)
 }
 
-// write sends queued changes. It also sends a frame periodically as a heartbeat, which the peer
-// acknowledges.
+// write sends receipts and announcements. It also sends an announcement periodically as a
+// heartbeat, which the peer acknowledges.
 func (l *link) write(conn net.Conn, ended <-chan struct{}) {
 	ping := time.NewTicker(pingInterval)
 	defer ping.Stop()
-	for {
+	for announced := uint64(0); ; {
 		select {
 		case <-l.wake:
 		case <-ping.C:
+			announced = 0
 		case <-ended:
 			return
 		}
 		l.r.mu.Lock()
-		frame := appendInterest(nil, l.r.seq, l.changes)
-		l.changes = l.changes[:0]
+		seq, changes, counts := l.r.seq, l.changes, l.counts
+		l.changes, l.counts = nil, nil
 		l.r.mu.Unlock()
+		frames := appendSeq(nil, frameReceipt, l.probed.Load())
+		for _, c := range counts {
+			frames = appendCount(frames, c)
+		}
+		if seq != announced {
+			frames, announced = appendInterest(frames, seq, changes), seq
+		}
 		_ = conn.SetWriteDeadline(time.Now().Add(streamTimeout))
-		if _, err := conn.Write(frame); err != nil {
+		if _, err := conn.Write(frames); err != nil {
 			_ = conn.Close()
 			return
 		}
 	}
 }
 
-// read handles acknowledgements and messages from the peer.
+// read handles acknowledgements, probes and messages from the peer.
 func (l *link) read(conn net.Conn) {
 	in := bufio.NewReaderSize(conn, readSize)
 	var buf []byte
@@ -135,14 +153,13 @@ func (l *link) read(conn net.Conn) {
 		buf = body
 		switch {
 		case kind == frameAck && len(body) >= 8:
-			l.r.mu.Lock()
-			l.acked = binary.BigEndian.Uint64(body)
-			l.r.confirmWaiters()
-			l.r.mu.Unlock()
-		case kind == frameMessage && len(body) >= 5:
-			size := binary.BigEndian.Uint32(body[1:])
-			if rest := body[5:]; uint64(size) <= uint64(len(rest)) {
-				l.r.o.Hub.Deliver(pubsub.Kind(body[0]), rest[:size], rest[size:])
+			l.acks.ack(binary.BigEndian.Uint64(body))
+		case kind == frameProbe && len(body) >= 8:
+			l.probed.Store(binary.BigEndian.Uint64(body))
+			wake.Notify(l.wake)
+		case kind == frameMessage || kind == frameStamped:
+			if p, ok := parseMessage(kind, body); ok {
+				l.r.o.Hub.Deliver(p)
 			}
 		}
 	}

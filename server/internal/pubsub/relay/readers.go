@@ -21,12 +21,14 @@ const maxQueuedBytes = 64 << 20
 
 // readers is the set of peers that subscribe to messages published on this node.
 type readers struct {
-	count atomic.Int32
+	count   atomic.Int32
+	proxied atomic.Int64 // number of proxied subscriptions on all peers
 
-	mu       sync.RWMutex
-	closed   bool
-	all      map[*reader]struct{}
-	channels map[uint64][]*reader
+	mu        sync.RWMutex
+	closed    bool
+	all       map[*reader]struct{}
+	channels  map[uint64][]*reader
+	nameBytes int // see maxNameBytes
 }
 
 // reader is a subscribing peer.
@@ -35,45 +37,72 @@ type reader struct {
 	conn     net.Conn
 	box      *pubsub.Mailbox
 	wake     chan struct{}
-	channels map[uint64]struct{} // readers.mu guards channels and patterns
+	channels map[uint64]struct{} // readers.mu guards channels, patterns and counts
 	patterns map[string]struct{}
+	counts   counts
+
+	extended atomic.Bool   // the peer knows all frame types
+	unprobed atomic.Bool   // a message has been posted since the last probe
+	probeMu  sync.Mutex    // orders probes
+	probes   atomic.Uint64 // sequence number of the last probe
+	receipts acks
 }
 
 // forward sends a message to the interested peers. It implements Hub.Forward.
-func (s *readers) forward(kind pubsub.Kind, channel, payload []byte) {
-	s.forwardTo(nil, kind, channel, payload)
-}
-
-// forwardTo is like forward, but only for the peers that allowed accepts. A nil allowed accepts all
-// peers.
-func (s *readers) forwardTo(allowed func(slotmap.NodeID) bool, kind pubsub.Kind, channel, payload []byte) {
+func (r *Relay) forward(p pubsub.Publication) {
+	s := &r.readers
 	if s.count.Load() == 0 {
 		return
 	}
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	var text *pubsub.Message
-	post := func(r *reader) {
-		if allowed != nil && !allowed(r.id) {
-			return
+	h := hash(p.Kind, p.Channel)
+	var plain, stamped, proxiedOnly *pubsub.Message
+	post := func(peer *reader) {
+		variant, text := p, &stamped
+		switch {
+		case p.ShardOnly && !r.o.IsReplica(peer.id):
+			if p.Stamp.Seq == 0 || !peer.counts.proxied(h, p.Channel) {
+				return
+			}
+			variant.ProxiedOnly, text = true, &proxiedOnly
+		case !peer.extended.Load():
+			variant.Stamp, text = pubsub.Stamp{}, &plain
 		}
-		if text == nil {
-			text = pubsub.NewMessage(messageFrame(kind, channel, payload), nil)
+		if *text == nil {
+			*text = pubsub.NewMessage(messageFrame(variant), nil)
 		}
-		r.box.Post(text, maxQueuedBytes)
+		peer.box.Post(*text, maxQueuedBytes)
+		if !peer.unprobed.Load() { // cheaper than the store
+			peer.unprobed.Store(true)
+		}
 	}
-	named := s.channels[hash(kind, channel)]
-	for _, r := range named {
-		post(r)
+	named := s.channels[h]
+	for _, peer := range named {
+		post(peer)
 	}
-	if kind != pubsub.Channel {
+	if p.Kind != pubsub.Channel {
 		return
 	}
-	for r := range s.all {
-		if len(r.patterns) > 0 && !slices.Contains(named, r) && r.matches(channel) {
-			post(r)
+	for peer := range s.all {
+		if len(peer.patterns) > 0 && !slices.Contains(named, peer) && peer.matches(p.Channel) {
+			post(peer)
 		}
 	}
+}
+
+// probe returns the sequence number of a probe that follows all messages so far.
+func (r *reader) probe() uint64 {
+	r.probeMu.Lock()
+	defer r.probeMu.Unlock()
+	if r.unprobed.Swap(false) {
+		r.postSeq(frameProbe, r.probes.Add(1))
+	}
+	return r.probes.Load()
+}
+
+func (r *reader) postSeq(kind byte, seq uint64) {
+	r.box.Post(pubsub.NewMessage(appendSeq(nil, kind, seq), nil), maxQueuedBytes)
 }
 
 func (r *reader) matches(channel []byte) bool {
@@ -89,6 +118,7 @@ func (r *reader) matches(channel []byte) bool {
 func (r *Relay) Serve(from slotmap.NodeID, conn net.Conn) {
 	defer conn.Close()
 	reader := &reader{id: from, conn: conn, wake: make(chan struct{}, 1), channels: make(map[uint64]struct{}), patterns: make(map[string]struct{})}
+	reader.counts = counts{{}, {}}
 	reader.box = pubsub.NewMailbox(func() { wake.Notify(reader.wake) })
 	if !r.readers.add(reader) {
 		return
@@ -97,7 +127,7 @@ func (r *Relay) Serve(from slotmap.NodeID, conn net.Conn) {
 	ended := make(chan struct{})
 	var writing sync.WaitGroup
 	writing.Go(func() { reader.write(ended) })
-	r.readers.readInterests(reader)
+	r.read(reader)
 	_ = conn.Close()
 	close(ended)
 	writing.Wait()
@@ -123,6 +153,12 @@ func (s *readers) remove(r *reader) {
 	for h := range r.channels {
 		s.drop(r, h)
 	}
+	for kind, counts := range r.counts {
+		for h := range counts {
+			s.setCount(r, pubsub.Kind(kind), h, count{})
+		}
+	}
+	r.receipts.setFailed(true)
 	delete(s.all, r)
 	s.count.Add(-1)
 }
@@ -147,27 +183,38 @@ func (s *readers) close() {
 	}
 }
 
-// readInterests applies and acknowledges a peer's interest frames until the stream fails.
-func (s *readers) readInterests(r *reader) {
-	in := bufio.NewReaderSize(r.conn, readSize)
+// read handles a peer's frames until the stream fails.
+func (r *Relay) read(peer *reader) {
+	in := bufio.NewReaderSize(peer.conn, readSize)
 	var buf []byte
 	for {
-		_ = r.conn.SetReadDeadline(time.Now().Add(streamTimeout))
+		_ = peer.conn.SetReadDeadline(time.Now().Add(streamTimeout))
 		kind, body, err := readFrame(in, buf)
-		if err != nil {
+		if err != nil || r.handle(peer, kind, body) != nil {
 			return
 		}
 		buf = body
-		if kind != frameInterest || len(body) < 8 {
-			continue
-		}
-		if s.applyChanges(r, body[8:]) != nil {
-			return
+	}
+}
+
+func (r *Relay) handle(peer *reader, kind byte, body []byte) error {
+	switch {
+	case kind == frameGreeting:
+		r.welcome(peer.id)
+	case kind == frameCount:
+		return r.readers.applyCount(peer, body)
+	case kind == frameReceipt && len(body) >= 8:
+		peer.extended.Store(true)
+		peer.receipts.ack(binary.BigEndian.Uint64(body))
+	case kind == frameInterest && len(body) >= 8:
+		if err := r.readers.applyChanges(peer, body[8:]); err != nil {
+			return err
 		}
 		// The acknowledgement is queued after all earlier messages. The peer receives every message
 		// that is published from now on.
-		r.box.Post(pubsub.NewMessage(appendAck(nil, binary.BigEndian.Uint64(body)), nil), maxQueuedBytes)
+		peer.postSeq(frameAck, binary.BigEndian.Uint64(body))
 	}
+	return nil
 }
 
 // applyChanges applies the encoded changes to a peer's interests.
@@ -215,6 +262,10 @@ func (r *reader) write(ended <-chan struct{}) {
 				_ = r.conn.Close()
 				return
 			}
+		}
+		// An older peer sends no receipts, so its messages count as received once they are written.
+		if probes := r.probes.Load(); !r.extended.Load() && !r.box.Pending() {
+			r.receipts.ack(probes)
 		}
 		if r.box.Overflowed() {
 			_ = r.conn.Close()

@@ -6,16 +6,26 @@
 // causes no traffic. A subscription is confirmed once every reachable node has acknowledged it
 // (Relay.Subscribe).
 //
+// A proxy presents the cluster as one server, so its connections need more: each node also reports
+// its subscriber counts (counts.go), replies wait for the peers (Relay.Sync), and a node that starts
+// asks its peers to connect (greeting.go). A dead or hung peer is awaited only once (acks.go).
+//
 // Each frame is length(4) type(1) body. Integers are big-endian.
 //
 //	subscriber → publisher   'w'  seq(8) changes      changes of interest, up to seq
 //	publisher → subscriber   'k'  seq(8)              acknowledges changes up to seq
 //	publisher → subscriber   'm'  kind(1) length(4) channel payload
+//	publisher → subscriber   's'  origin(8) seq(8) proxiedOnly(1), then as 'm'; see pubsub.Stamp
+//	subscriber → publisher   'c'  kind(1) hash(8) subscribers(4) proxied(4) name
+//	publisher → subscriber   'p'  seq(8)              probe: asks for a receipt
+//	subscriber → publisher   'r'  seq(8)              the messages before the probe are delivered
+//	starting node → peer     'g'  0(8)                greeting
 //
 //	change: '+' or '-', kind(1), then hash(8) of a channel, or length(4) pattern
 //
 // Channels are announced by hash. A collision only forwards a message that has no subscriber. A
-// node ignores frames of unknown types, and any bytes after the fields that it knows.
+// node ignores frames of unknown types, and any bytes after the fields that it knows. Older nodes
+// know only 'w', 'k' and 'm'. The others begin each stream with a receipt, to identify themselves.
 package relay
 
 import (
@@ -37,6 +47,8 @@ type Options struct {
 	Peers func() []slotmap.NodeID
 	// Dial opens a stream to a peer, which passes it to Serve.
 	Dial func(ctx context.Context, to slotmap.NodeID) (net.Conn, error)
+	// IsReplica reports whether a peer is a replica of this node.
+	IsReplica func(slotmap.NodeID) bool
 	// Tick is called several times per second while there are subscribers.
 	Tick   func()
 	Logger *slog.Logger
@@ -45,8 +57,8 @@ type Options struct {
 const (
 	// tickInterval is how often the relay checks for new nodes.
 	tickInterval = 200 * time.Millisecond
-	// ackTimeout is how long a subscription waits for unresponsive nodes.
-	ackTimeout = time.Second
+	// countInterval is the minimum time between reports of counts that no client waits for.
+	countInterval = 10 * time.Millisecond
 	// interestTTL is how long an interest is retained after its last subscriber leaves, so that
 	// short-lived subscribers do not cause an announcement to all nodes each time.
 	interestTTL = 10 * time.Second
@@ -54,17 +66,19 @@ const (
 
 // Relay is one node's endpoint for forwarding messages.
 type Relay struct {
-	o      Options
-	ctx    context.Context
-	cancel context.CancelFunc
-	wg     sync.WaitGroup
-	kick   chan struct{} // wakes run when an interest is added
+	o       Options
+	ctx     context.Context
+	cancel  context.CancelFunc
+	wg      sync.WaitGroup
+	kick    chan struct{} // wakes run when an interest is added
+	changed chan struct{} // wakes reportCounts
+	greeted chan struct{} // see Greeted
 
 	mu        sync.Mutex
 	interests map[topic]*interest
-	seq       uint64 // sequence number of the last change to interests
+	seq       uint64 // sequence number of the last announcement
 	links     map[slotmap.NodeID]*link
-	waiters   []*waiter
+	returned  map[slotmap.NodeID]time.Time // greetings from nodes that Peers omits
 
 	readers readers
 }
@@ -77,43 +91,37 @@ type topic struct {
 
 // interest is the state of a topic that is announced to the other nodes.
 type interest struct {
-	acked    bool      // every reachable node has acknowledged it
-	lastUsed time.Time // when it was last subscribed to or seen to have subscribers
-}
-
-// waiter is a subscription that awaits acknowledgements.
-type waiter struct {
-	seq       uint64
-	interests []*interest
-	deadline  time.Time
-	done      chan struct{}
+	seq      uint64          // of its announcement
+	acked    <-chan struct{} // closed or nil once every reachable node has acknowledged it
+	lastUsed time.Time       // when it was last subscribed to or seen to have subscribers
 }
 
 // New returns a relay that delivers messages from other nodes to the hub, and forwards the messages
 // that are published through the hub to other nodes.
 func New(o Options) *Relay {
-	r := &Relay{o: o, kick: make(chan struct{}, 1), interests: make(map[topic]*interest), links: make(map[slotmap.NodeID]*link)}
+	r := &Relay{
+		o: o, kick: make(chan struct{}, 1), changed: make(chan struct{}, 1), greeted: make(chan struct{}),
+		interests: make(map[topic]*interest), links: make(map[slotmap.NodeID]*link), returned: make(map[slotmap.NodeID]time.Time),
+	}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
-	o.Hub.Forward = r.readers.forward
+	o.Hub.Forward, o.Hub.ProxiedElsewhere = r.forward, r.proxiedElsewhere
+	o.Hub.OnChange = func() { wake.Notify(r.changed) }
+	r.wg.Go(r.reportCounts)
 	r.wg.Go(r.run)
 	return r
 }
 
 // Close closes all streams.
 func (r *Relay) Close() {
+	r.mu.Lock() // connect must not start a link during the wait
 	r.cancel()
+	r.mu.Unlock()
 	r.readers.close()
 	r.wg.Wait()
 }
 
 // HasSubscribers reports whether any peer subscribes to messages from this node.
 func (r *Relay) HasSubscribers() bool { return r.readers.count.Load() > 0 }
-
-// Forward sends a message to the interested peers that allowed accepts. A nil allowed accepts all
-// peers.
-func (r *Relay) Forward(allowed func(slotmap.NodeID) bool, kind pubsub.Kind, channel, payload []byte) {
-	r.readers.forwardTo(allowed, kind, channel, payload)
-}
 
 // Subscribe announces interest in names. It returns a channel that is closed once all reachable
 // nodes have acknowledged the interest, or nil if they already have. The caller must subscribe to
@@ -122,8 +130,8 @@ func (r *Relay) Subscribe(kind pubsub.Kind, names [][]byte) <-chan struct{} {
 	now := time.Now()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	w := &waiter{deadline: now.Add(ackTimeout), done: make(chan struct{})}
 	var changes []change
+	var newest interest // its acknowledgement implies those of the others
 	for _, name := range names {
 		t := topic{kind, string(name)}
 		e := r.interests[t]
@@ -132,46 +140,97 @@ func (r *Relay) Subscribe(kind pubsub.Kind, names [][]byte) <-chan struct{} {
 			r.interests[t] = e
 			changes = append(changes, change{true, t})
 		}
-		e.lastUsed = now
-		if !e.acked {
-			w.interests = append(w.interests, e)
+		if e.lastUsed = now; e.seq > newest.seq {
+			newest = *e
 		}
 	}
-	if len(w.interests) == 0 {
-		return nil
+	if len(changes) == 0 {
+		return unlessClosed(newest.acked)
 	}
-	r.announce(changes)
-	r.connect()
-	w.seq = r.seq
-	if r.tryConfirm(w, now) {
-		return nil
+	b := newBarrier()
+	r.confirm(b, changes)
+	for _, c := range changes {
+		e := r.interests[c.topic]
+		e.seq, e.acked = r.seq, b.done
 	}
-	r.waiters = append(r.waiters, w)
 	wake.Notify(r.kick)
-	return w.done
+	return b.wait()
 }
 
-// announce queues changes for all peers. The caller holds mu.
-func (r *Relay) announce(changes []change) {
-	if len(changes) == 0 {
-		return
+// Scope selects the streams that Sync waits for.
+type Scope uint8
+
+const (
+	// Publications waits until the peers have delivered this node's messages to their mailboxes.
+	Publications Scope = 1 << iota
+	// Subscriptions waits until the peers have this node's subscriber counts, and this node has
+	// delivered their messages to its mailboxes.
+	Subscriptions
+)
+
+// Sync returns a channel that is closed once the reachable peers have caught up with the time of
+// the call, or nil if they already have. It is closed within a second.
+func (r *Relay) Sync(scope Scope) <-chan struct{} {
+	b := newBarrier()
+	if scope&Publications != 0 {
+		for peer := range r.readers.each {
+			peer.receipts.await(b, peer.probe())
+		}
 	}
+	if scope&Subscriptions != 0 {
+		r.mu.Lock()
+		r.confirm(b, nil)
+		r.mu.Unlock()
+	}
+	return b.wait()
+}
+
+// confirm announces changes and the current counts, and makes b wait for the acknowledgements. The
+// caller holds mu.
+func (r *Relay) confirm(b *barrier, changes []change) {
+	r.announce(changes, r.o.Hub.TakeChanges())
+	r.connect()
+	for _, l := range r.links {
+		l.acks.await(b, r.seq)
+	}
+}
+
+// announce queues changes and counts for all peers under a new sequence number. The caller holds
+// mu.
+func (r *Relay) announce(changes []change, counts []pubsub.Count) {
 	r.seq++
 	for _, l := range r.links {
-		l.announce(changes)
+		l.announce(changes, counts)
+	}
+}
+
+// reportCounts announces the changes of the subscriber counts.
+func (r *Relay) reportCounts() {
+	for {
+		select {
+		case <-r.changed:
+		case <-r.ctx.Done():
+			return
+		}
+		r.mu.Lock()
+		if counts := r.o.Hub.TakeChanges(); len(counts) > 0 {
+			r.announce(nil, counts)
+		}
+		r.mu.Unlock()
+		wake.Sleep(r.ctx, countInterval)
 	}
 }
 
 // connect opens a link to each peer and closes all other links. Without interests, it closes every
 // link. The caller holds mu.
 func (r *Relay) connect() {
-	peers := make(map[slotmap.NodeID]bool)
-	if len(r.interests) > 0 {
-		for _, id := range r.o.Peers() {
-			peers[id] = true
-			if r.links[id] == nil && r.ctx.Err() == nil {
-				r.links[id] = newLink(r, id)
-			}
+	var peers map[slotmap.NodeID]bool
+	if len(r.interests) > 0 && r.ctx.Err() == nil {
+		peers = r.peers()
+	}
+	for id := range peers {
+		if r.links[id] == nil {
+			r.links[id] = newLink(r, id)
 		}
 	}
 	for id, l := range r.links {
@@ -180,34 +239,6 @@ func (r *Relay) connect() {
 			delete(r.links, id)
 		}
 	}
-}
-
-// tryConfirm completes a waiter if each link has acknowledged it or failed, or if it has timed out.
-// It reports whether it did. The caller holds mu.
-func (r *Relay) tryConfirm(w *waiter, now time.Time) bool {
-	for _, l := range r.links {
-		if !l.failed && l.acked < w.seq && now.Before(w.deadline) {
-			return false
-		}
-	}
-	for _, e := range w.interests {
-		e.acked = true
-	}
-	close(w.done)
-	return true
-}
-
-// confirmWaiters completes the waiters that are ready. The caller holds mu.
-func (r *Relay) confirmWaiters() {
-	now := time.Now()
-	waiting := r.waiters[:0]
-	for _, w := range r.waiters {
-		if !r.tryConfirm(w, now) {
-			waiting = append(waiting, w)
-		}
-	}
-	clear(r.waiters[len(waiting):])
-	r.waiters = waiting
 }
 
 // run maintains the links while there are interests.
@@ -228,7 +259,6 @@ func (r *Relay) run() {
 			r.sweep(now)
 		}
 		r.connect()
-		r.confirmWaiters()
 		idle := len(r.interests) == 0
 		r.mu.Unlock()
 		if idle {
@@ -255,5 +285,7 @@ func (r *Relay) sweep(now time.Time) {
 			changes = append(changes, change{false, t})
 		}
 	}
-	r.announce(changes)
+	if len(changes) > 0 {
+		r.announce(changes, nil)
+	}
 }

@@ -25,7 +25,7 @@ func node(t *testing.T, peer func() *Relay) (*pubsub.Hub, *Relay) {
 				return nil, io.EOF
 			}
 			here, there := net.Pipe()
-			go peer().Serve("", there)
+			go peer().Serve("other", there)
 			return here, nil
 		},
 	})
