@@ -70,8 +70,8 @@ func (x *executor) admit(c *conn, cmd *command.Command, n *footprint, enabled ch
 	// A request must not modify a key that MIGRATE is sending, or overtake clients that blocked on
 	// its keys earlier.
 	if enabled&checkKeyConflicts != 0 {
-		if c.wait = x.keyConflict(c, n); c.wait != nil {
-			return "", delayed
+		if v = x.awaitKeys(c, n); v != proceed {
+			return "", v
 		}
 		if open {
 			if redirect, v = x.awaitNoDuplicates(view, c, n); redirect != "" || v != proceed {
@@ -154,14 +154,16 @@ func (x *executor) redirectOrWait(view *cluster.View, c *conn, n *footprint, red
 // waitForOwner delays a request until the owner of its slots is known.
 func (x *executor) waitForOwner(c *conn, wait <-chan struct{}) verdict {
 	x.node.Cluster.ExpediteGrants()
-	return c.delayUntil(wait)
+	return c.suspend(wait, gateGrace)
 }
 
-// keyConflict returns a channel to wait on if MIGRATE or earlier blocked clients have priority on
-// the request's keys, and nil otherwise.
-func (x *executor) keyConflict(c *conn, n *footprint) <-chan struct{} {
+// awaitKeys delays a request while MIGRATE or earlier blocked clients have priority on its keys.
+func (x *executor) awaitKeys(c *conn, n *footprint) verdict {
 	if wait := x.inFlightConflict(c, n); wait != nil {
-		return wait
+		return c.suspend(wait, gateGrace)
 	}
-	return x.reserved(c, n)
+	if c.wait = x.reserved(c, n); c.wait != nil {
+		return delayed
+	}
+	return proceed
 }

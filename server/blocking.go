@@ -191,7 +191,7 @@ func (x *executor) serveOne(w *clients.Waiter) outcome {
 		return unserved
 	}
 	c := w.Client().Conn.(*conn)
-	if c.killed.Load() {
+	if c.killed.Load() || c.hungUp.Load() {
 		b.Return(w)
 		return answered
 	}

@@ -35,8 +35,12 @@ func (l *loop) releaseBlocked(c *conn) {
 // blockedEvent handles an epoll event for a blocked connection.
 func (l *loop) blockedEvent(c *conn, events uint32) {
 	switch {
-	case events&(unix.EPOLLERR|unix.EPOLLHUP|unix.EPOLLRDHUP) != 0:
+	case events&(unix.EPOLLERR|unix.EPOLLHUP) != 0:
 		l.closeBlocked(c)
+	case events&unix.EPOLLRDHUP != 0:
+		c.hungUp.Store(true)
+		l.arm(c, 0)
+		l.retireBlocked(c)
 	default:
 		l.arm(c, c.events&^(unix.EPOLLIN|unix.EPOLLOUT))
 	}

@@ -1,43 +1,23 @@
 package server
 
-import (
-	"net"
-	"sync/atomic"
-	"time"
+import "time"
+
+const (
+	// ownRetryInterval is how often a closing connection tries to take back its running request.
+	ownRetryInterval = 10 * time.Millisecond
+	// finalReadTimeout lets a watch detect a hangup that arrived just before the wait ended.
+	finalReadTimeout = time.Millisecond
 )
 
 // block parks a connection until its keys are ready. It returns blocked if the request must be
 // retried, full if another executor has answered it, or ended.
 func (d *netDriver) block(c *conn) verdict {
-	if !d.clearReadDeadline(c) {
-		return c.abort()
-	}
 	c.woken = make(chan verdict, 1)
-	peer := watchPeer(c)
-	defer peer.end(c)
-	b := d.srv.node.Waiters
-	if !b.Release(&c.Client) {
-		return blocked
-	}
-	c.Blocked.Store(true)
-	defer c.Blocked.Store(false)
-	var v verdict
-	for waits := true; waits; {
-		select {
-		case v = <-c.woken:
-			waits = false
-		case <-c.arrived:
-			if v = d.deliverBlocked(c); v != proceed {
-				return v
-			}
-		case <-peer.disconnected:
-			if !b.TryOwn(&c.Client) {
-				<-c.woken
-			}
-			return c.abort()
-		}
-	}
-	if v == blocked || c.killed.Load() {
+	v := d.awaitKeys(c)
+	switch {
+	case v == blocked && c.hungUp.Load():
+		return d.retire(c)
+	case v == blocked || c.retired || c.killed.Load():
 		return v
 	}
 	x := d.executors.Get().(*executor)
@@ -52,12 +32,39 @@ func (d *netDriver) block(c *conn) verdict {
 	return v
 }
 
-// clearReadDeadline removes the idle timeout, which does not apply to a waiting client. It returns
-// false if the server is shutting down.
-func (d *netDriver) clearReadDeadline(c *conn) bool {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return !d.draining.Load() && c.nc.SetReadDeadline(time.Time{}) == nil
+// awaitKeys gives up the ownership of a blocked connection, and returns when it has it again.
+func (d *netDriver) awaitKeys(c *conn) verdict {
+	watched := watchPeer(c)
+	defer endWatch(c, 0)
+	b := d.srv.node.Waiters
+	if !b.Release(&c.Client) {
+		return blocked
+	}
+	c.Blocked.Store(true)
+	defer c.Blocked.Store(false)
+	var retry <-chan time.Time
+	for stop := d.srv.stopped; ; {
+		select {
+		case v := <-c.woken:
+			return v
+		case <-c.arrived:
+			if v := d.deliverBlocked(c); v != proceed {
+				return v
+			}
+		case <-watched:
+			watched = nil
+		case <-stop:
+			stop = nil
+		case <-c.interrupted:
+		case <-retry:
+		}
+		if stop == nil || c.hungUp.Load() || c.killed.Load() {
+			if b.TryOwn(&c.Client) {
+				return d.retire(c)
+			}
+			retry = time.After(ownRetryInterval)
+		}
+	}
 }
 
 // resume and served implement connDriver.
@@ -73,42 +80,40 @@ func (d *netDriver) sweepBlocked() {
 
 // peerWatch reads from a client whose request is waiting, in order to detect a disconnect.
 type peerWatch struct {
-	nc           net.Conn
-	disconnected chan struct{}
-	done         chan struct{}
-	ended        atomic.Bool
-	read         []byte
+	done chan struct{}
+	read []byte
 }
 
-func watchPeer(c *conn) *peerWatch {
-	w := &peerWatch{nc: c.nc, disconnected: make(chan struct{}), done: make(chan struct{})}
+// watchPeer returns a channel that is closed when the client has hung up, or has sent inputBuffer
+// bytes. The idle timeout does not apply meanwhile.
+func watchPeer(c *conn) <-chan struct{} {
+	w := &peerWatch{done: make(chan struct{})}
 	c.peer = w
-	go w.run()
-	return w
+	_ = c.nc.SetReadDeadline(time.Time{})
+	go w.run(c)
+	return w.done
 }
 
-// run buffers up to inputBuffer bytes. If the peer sends more, it is no longer watched.
-func (w *peerWatch) run() {
+func (w *peerWatch) run(c *conn) {
 	defer close(w.done)
 	chunk := make([]byte, 512)
 	for len(w.read) < inputBuffer {
-		n, err := w.nc.Read(chunk)
+		n, err := c.nc.Read(chunk)
 		w.read = append(w.read, chunk[:n]...)
 		if err != nil {
-			if !w.ended.Load() {
-				close(w.disconnected)
+			if !isTimeout(err) {
+				c.hungUp.Store(true)
 			}
 			return
 		}
 	}
 }
 
-// end stops the watch and moves the received bytes to c's input.
-func (w *peerWatch) end(c *conn) {
-	w.ended.Store(true)
-	_ = w.nc.SetReadDeadline(time.Unix(1, 0))
-	<-w.done
-	w.drain(c)
+// endWatch stops the watch within timeout, and moves the received bytes to c's input.
+func endWatch(c *conn, timeout time.Duration) {
+	_ = c.nc.SetReadDeadline(time.Now().Add(timeout))
+	<-c.peer.done
+	c.peer.drain(c)
 	c.peer = nil
 }
 

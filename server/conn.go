@@ -72,11 +72,16 @@ type conn struct {
 	// awaitsClient is set while the connection cannot progress without its client; see evict.go.
 	awaitsClient atomic.Bool
 
+	suspension  suspension  // of the next request
+	hungUp      atomic.Bool // the client has closed its write side; input may still be unread
+	hasFarewell bool        // the output ends with the farewell
+
 	driver      connDriver
 	nc          net.Conn      // portable driver only
 	woken       chan verdict  // portable driver only: result of blocking on keys
 	interrupted chan struct{} // portable driver only: notified when the client is killed
 	takingOver  bool          // portable driver only: pass the connection to Session.Takeover
+	retired     bool          // portable driver only: see netDriver.retire
 	peer        *peerWatch    // portable driver only: set while a request waits
 	writeWatch  writeWatch    // portable driver only
 	netMail
@@ -168,6 +173,7 @@ func (s *Server) mayReply(c *conn) bool {
 
 // endReply completes a request whose reply starts at Out.Buf[start].
 func (c *conn) endReply(start int, args [][]byte) {
+	c.suspension.wait = nil
 	c.Memory.Finish()
 	c.FinishReply(start)
 	if len(c.Out.Buf) > start {
@@ -309,7 +315,7 @@ func (s *Server) register(c *conn, local, remote net.Addr) (rejection string) {
 		c.Addr = remote.String()
 	}
 	switch {
-	case s.node.Clients.Len() >= s.conf.MaxClients():
+	case s.node.Clients.Len()+int(s.lingering.sockets.Load()) >= s.conf.MaxClients():
 		s.node.Stats.RejectedConnections.Add(1)
 		return resp.ErrMaxClients
 	case s.conf.ProtectedMode() && s.node.Users.Default().Permissions().NoPass && !c.Unix && !loopback(remote):

@@ -64,7 +64,7 @@ func (x *executor) dispatch(c *conn, args [][]byte) verdict {
 		return x.enqueue(c, cmd, args)
 	}
 	if wait := c.PauseWait(x.node, cmd); wait != nil {
-		return c.delayUntil(wait)
+		return x.pause(c, wait)
 	}
 	if cmd.Flags&command.Slow != 0 {
 		if v := x.beforeSlow(c); v != proceed {
@@ -93,7 +93,7 @@ func (x *executor) withoutStore(c *conn, cmd *command.Command, args [][]byte) ve
 	var n footprint
 	switch {
 	case cmd.AwaitsStore() && !c.InMulti:
-		return c.delayUntil(x.node.Opened())
+		return c.suspend(x.node.Opened(), gateGrace)
 	case cmd.Name == "exec":
 		n = x.queueFootprint(c, cmd, args)
 	case cmd.Name == "watch" || cmd.Flags&command.Loading == 0 && !cmd.IgnoresStore():
@@ -146,8 +146,7 @@ func (x *executor) unlocked(c *conn, cmd *command.Command, args [][]byte) verdic
 	c.afterCommand(cmd)
 	switch {
 	case c.Awaiting() != nil:
-		c.wait = c.Awaiting()
-		return delayed
+		return c.awaitTask()
 	case c.Takeover != nil:
 		return ended
 	}
@@ -159,8 +158,7 @@ func (x *executor) resumeAwaiting(c *conn, cmd *command.Command, args [][]byte) 
 	select {
 	case <-c.Awaiting():
 	default:
-		c.wait = c.Awaiting()
-		return delayed
+		return c.awaitTask()
 	}
 	if c.Spool.Size() > 0 {
 		if v := x.beforeSlow(c); v != proceed {
@@ -644,7 +642,7 @@ func (x *executor) enqueue(c *conn, cmd *command.Command, args [][]byte) verdict
 		}
 	}
 	if wait := c.PauseWait(x.node, cmd); wait != nil {
-		return c.delayUntil(wait)
+		return x.pause(c, wait)
 	}
 	if v := x.admitQueued(c, cmd, args); v != proceed {
 		return v
@@ -675,8 +673,8 @@ func (x *executor) tryExec(c *conn, cmd *command.Command, args [][]byte, world b
 		x.commitGroup()
 	}
 	if queued.Claims {
-		if c.wait = x.node.Cluster.FormationPending(); c.wait != nil {
-			return delayed
+		if wait := x.node.Cluster.FormationPending(); wait != nil {
+			return c.suspend(wait, gateGrace)
 		}
 	}
 	for _, q := range c.Queue {

@@ -111,15 +111,32 @@ func (l *loop) shutdownStep() {
 	}
 	force := l.force.Load()
 	for _, c := range l.conns {
+		if c == nil || c.phase == working {
+			continue
+		}
+		l.drain(c)
 		switch {
-		case c == nil || c.phase == working || (c.queued || c.fetches.Pending()) && !force:
+		case !force || c.removed:
 		case c.phase == blocking:
 			l.closeBlocked(c)
-		case force || c.phase == pausing || c.phase == serving && c.pending() == 0:
+		default:
 			l.close(c)
-		case !c.more:
-			c.finish = true
 		}
 	}
+	l.idle = false
 	l.stopped = l.open == 0 && l.arriving.Load() == 0
+}
+
+// drain closes a connection that no worker owns as soon as that loses no reply.
+func (l *loop) drain(c *conn) {
+	switch {
+	case c.queued || c.dirty || c.fetches.Pending():
+	case c.phase == blocking:
+		l.retireBlocked(c)
+	case c.owesReply():
+	case c.phase == pausing || c.phase == serving && c.pending() == 0:
+		l.retire(c)
+	case !c.more:
+		c.finish = true
+	}
 }

@@ -21,7 +21,7 @@ func (l *loop) event(ev *unix.EpollEvent) {
 	if c == nil || c.gen != ev.Pad {
 		return
 	}
-	broken := ev.Events&(unix.EPOLLERR|unix.EPOLLHUP) != 0 || ev.Events&unix.EPOLLRDHUP != 0 && c.closesOnPeerEOF()
+	broken := ev.Events&(unix.EPOLLERR|unix.EPOLLHUP) != 0
 	switch {
 	case c.phase == working && broken: // epoll would keep reporting it
 		c.killed.Store(true)
@@ -38,8 +38,11 @@ func (l *loop) event(ev *unix.EpollEvent) {
 	case c.phase != serving && broken:
 		l.close(c)
 		return
-	case c.phase != serving:
-		l.inactiveEvent(c, ev.Events)
+	case c.phase == pausing:
+		l.pausedEvent(c, ev.Events)
+		return
+	case c.phase != serving: // its replies are sent when it is served again
+		l.arm(c, c.events&^(unix.EPOLLIN|unix.EPOLLOUT))
 		return
 	case ev.Events&unix.EPOLLOUT != 0:
 		l.send(c)
@@ -59,23 +62,6 @@ func (l *loop) event(ev *unix.EpollEvent) {
 		l.close(c)
 	default:
 		l.deferInput(c)
-	}
-}
-
-// inactiveEvent handles an event for a connection that is not currently being served. Replies
-// rendered before a pause are sent. A worker's replies, and replies waiting for the log, are sent
-// when the connection is served again.
-func (l *loop) inactiveEvent(c *conn, events uint32) {
-	if c.phase != pausing {
-		l.arm(c, c.events&^(unix.EPOLLIN|unix.EPOLLOUT))
-		return
-	}
-	if events&unix.EPOLLRDHUP != 0 {
-		c.AbandonQuery()
-	}
-	l.arm(c, c.events&^unix.EPOLLIN)
-	if events&unix.EPOLLOUT != 0 {
-		l.send(c)
 	}
 }
 
@@ -107,7 +93,7 @@ func (l *loop) arm(c *conn, events uint32) {
 // closesOnPeerEOF reports whether the connection may wait indefinitely, and must therefore be
 // closed when the peer closes its write side.
 func (c *conn) closesOnPeerEOF() bool {
-	return c.phase == blocking || c.phase == pausing && c.AwaitsTimed()
+	return c.phase == blocking || c.phase == pausing && c.suspended()
 }
 
 // read reads up to inputBuffer bytes from the socket and runs the requests.
@@ -129,14 +115,17 @@ func (l *loop) read(c *conn) {
 		c.reader.Reclaim()
 		c.eof = true
 		if c.pending() == 0 {
-			l.close(c)
+			l.retire(c)
 		} else {
 			l.arm(c, c.events&^unix.EPOLLIN)
 		}
 		return
 	}
 	c.recordRead(l.x.stats, n, l.now)
-	c.eof = c.eof || c.secure != nil && c.secure.ended
+	if c.secure != nil && c.secure.ended {
+		c.eof = true
+		c.hungUp.Store(true)
+	}
 	l.process(c)
 }
 

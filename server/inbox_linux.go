@@ -1,5 +1,7 @@
 package server
 
+import "slices"
+
 // message is a notification to the loop from another goroutine, usually about a connection.
 type message struct {
 	c      *conn
@@ -102,28 +104,47 @@ func (l *loop) returned(c *conn) {
 // retry runs a delayed or postponed request again.
 func (l *loop) retry(c *conn) {
 	c.Blocked.Store(false)
-	if !c.removed {
-		c.phase = serving
-		l.process(c)
+	if c.removed {
+		return
 	}
+	if c.phase == pausing && c.suspended() {
+		c.pollHangup()
+	}
+	if c.phase != waiting && c.abandoned() {
+		l.retire(c)
+		return
+	}
+	c.phase = serving
+	l.process(c)
 }
 
 // delay resumes the connection when c.wait is closed. All of the loop's connections that wait on
 // the same channel share one goroutine.
 func (l *loop) delay(c *conn) {
 	wait := c.wait
-	others := l.delayed[wait]
-	if l.delayed[wait] = append(others, c); len(others) > 0 {
+	others, watched := l.delayed[wait]
+	if l.delayed[wait] = append(others, c); watched {
 		return
+	}
+	stop := l.srv.stopped
+	if l.draining {
+		stop = l.drained
 	}
 	l.watches.Go(func() {
 		select {
 		case <-wait:
 		case <-l.srv.dismissal.retried():
-		case <-l.srv.stopped:
+		case <-stop:
 		}
 		l.post(message{kind: msgWaitOver, wait: wait})
 	})
+}
+
+// cancelDelay undoes delay, so that a long pause does not retain closed connections.
+func (l *loop) cancelDelay(c *conn) {
+	if list, ok := l.delayed[c.wait]; ok && c.phase == pausing {
+		l.delayed[c.wait] = slices.DeleteFunc(list, func(other *conn) bool { return other == c })
+	}
 }
 
 // retryDelayed retries the requests that were waiting on wait.

@@ -71,6 +71,7 @@ type loop struct {
 	handedOver bool        // a connection went to a worker in this iteration
 
 	draining, stopped bool
+	drained           chan struct{} // closed once stopped is set
 
 	load          atomic.Int64 // active connections; see balance
 	arriving      atomic.Int64 // connections that are moving to this loop
@@ -126,6 +127,7 @@ func newLoop(s *Server) (*loop, error) {
 		return nil, os.NewSyscallError("eventfd", err)
 	}
 	l := &loop{srv: s, x: s.newExecutor(false), epfd: epfd, wake: wake, input: make([]byte, inputBuffer), delayed: make(map[<-chan struct{}][]*conn)}
+	l.drained = make(chan struct{})
 	l.x.stats = s.node.Stats.NewShard()
 	l.x.setLoops(s.conf.IOThreads())
 	// Edge-triggered, so that each notification wakes the loop once and the counter need not be
@@ -170,6 +172,7 @@ func (l *loop) run() {
 	for !l.stopped {
 		l.turn(events)
 	}
+	close(l.drained)
 	l.watches.Wait()
 	l.closeFetcher() // its threads call notify, which takes the mutex
 	l.mu.Lock()
@@ -303,7 +306,11 @@ func (l *loop) cron() (hasPendingWork bool) {
 		hasPendingWork = hasPendingWork || node.Cluster != nil && (node.Waiters.Any() || node.Tracking.Any())
 	}
 	for _, c := range l.conns {
-		if c == nil || c.phase != serving {
+		if c != nil && c.hungUp.Load() {
+			hasPendingWork = true
+			l.retireIfAbandoned(c)
+		}
+		if c == nil || c.removed || c.phase != serving {
 			continue
 		}
 		hasPendingWork = hasPendingWork || c.pending() > 0
@@ -311,6 +318,9 @@ func (l *loop) cron() (hasPendingWork bool) {
 		case l.srv.overLimit(c, l.now):
 			l.closeOverLimit(c)
 		case l.srv.idleTooLong(c, l.now):
+			if c.pending() == 0 {
+				l.retire(c)
+			}
 			l.close(c)
 		case !c.dirty && l.awaitsReader(c):
 			l.checkReader(c)

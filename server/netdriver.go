@@ -105,11 +105,7 @@ func (d *netDriver) openConn(nc net.Conn) {
 		wake.Notify(c.interrupted)
 	}
 	remote := nc.RemoteAddr()
-	socket := nc
-	if t, ok := nc.(*tls.Conn); ok {
-		socket = config.TLSSocket(t)
-	}
-	if tcp, ok := socket.(*net.TCPConn); ok {
+	if tcp, ok := socketOf(nc).(*net.TCPConn); ok {
 		period := d.srv.conf.TCPKeepAlive()
 		_ = tcp.SetKeepAliveConfig(net.KeepAliveConfig{Enable: period > 0, Idle: period, Interval: period / 3, Count: 3})
 	}
@@ -133,10 +129,31 @@ func (d *netDriver) openConn(nc net.Conn) {
 			return
 		}
 		d.srv.node.UnsubscribeAll(&c.Client) // unsubscribe before the client can observe the close
-		_ = nc.Close()
+		if c.retired && c.appendFarewell() && d.send(c) {
+			closeWrite(nc)
+			d.srv.linger(socketOf(nc))
+		} else {
+			_ = nc.Close()
+		}
 		d.untrack(c)
 		d.srv.unregister(c)
 	})
+}
+
+// socketOf returns the connection underneath TLS, or nc itself.
+func socketOf(nc net.Conn) net.Conn {
+	if t, ok := nc.(*tls.Conn); ok {
+		return config.TLSSocket(t)
+	}
+	return nc
+}
+
+// retire discards the requests that have not run. The caller has sent the replies to the others,
+// and must close the connection.
+func (d *netDriver) retire(c *conn) verdict {
+	d.srv.discardRequest(c)
+	c.retired = true
+	return ended
 }
 
 // untrack removes c from the connections that shutdown closes.
@@ -182,6 +199,7 @@ func (d *netDriver) handle(c *conn) {
 		}
 		buf := c.reader.Space(0)
 		if !d.setReadDeadline(c) {
+			d.retire(c)
 			return
 		}
 		n, err := c.nc.Read(buf)
@@ -197,6 +215,7 @@ func (d *netDriver) handle(c *conn) {
 			continue
 		}
 		if err != nil {
+			d.retire(c)
 			return
 		}
 	}
@@ -245,7 +264,8 @@ func (d *netDriver) process(c *conn) bool {
 			c.takingOver = c.Takeover != nil
 			return false
 		case delayed:
-			if !d.pause(c) {
+			if !d.pause(c) || c.abandoned() {
+				d.retire(c)
 				return false
 			}
 			c.LastActive.Store(time.Now().UnixMilli())
@@ -263,34 +283,46 @@ func (d *netDriver) process(c *conn) bool {
 func (d *netDriver) pause(c *conn) bool {
 	c.Blocked.Store(true)
 	defer c.Blocked.Store(false)
-	var disconnected <-chan struct{}
-	if (c.AwaitsTimed() || c.AwaitsQuery()) && d.clearReadDeadline(c) {
-		peer := watchPeer(c)
-		defer peer.end(c)
-		disconnected = peer.disconnected
+	var watched <-chan struct{}
+	switch {
+	case c.suspended() && (c.input.size() <= inputBuffer || d.srv.mayQueueInput(c)):
+		watched = watchPeer(c)
+		defer endWatch(c, finalReadTimeout)
+	case c.AwaitsQuery():
+		watched = watchPeer(c)
+		defer endWatch(c, 0)
 	}
-	for {
+	var stop <-chan struct{} = d.srv.stopped
+	if c.owesReply() {
+		stop = d.srv.node.Context().Done()
+	}
+	var graceEnded <-chan time.Time
+	for !c.abandoned() {
 		select {
 		case <-d.srv.dismissal.retried():
-			return !d.draining.Load()
+			return true
 		case <-c.wait:
-			return !d.draining.Load()
-		case <-d.srv.stopped:
+			return !d.draining.Load() || c.owesReply()
+		case <-stop:
 			return !d.draining.Load()
 		case <-c.interrupted:
 			return false
-		case <-disconnected:
-			if c.AwaitsTimed() {
-				return false
+		case <-graceEnded:
+		case <-watched:
+			c.peer.drain(c)
+			if watched = nil; c.hungUp.Load() {
+				c.AbandonQuery()
+				graceEnded = time.After(time.Until(c.suspension.graceEnds))
+			} else if c.suspended() && d.srv.mayQueueInput(c) {
+				watched = watchPeer(c)
 			}
-			c.AbandonQuery()
-			disconnected = nil
 		case <-c.arrived:
 			if !d.deliver(c) {
 				return false
 			}
 		}
 	}
+	return false
 }
 
 // run runs the buffered requests.

@@ -57,5 +57,5 @@ func delayOrTryAgain(c *conn, wait <-chan struct{}) (redirect string, v verdict)
 	if wait == nil {
 		return resp.ErrSlotMoving, proceed
 	}
-	return "", c.delayUntil(wait)
+	return "", c.suspend(wait, gateGrace)
 }

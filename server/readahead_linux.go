@@ -40,6 +40,9 @@ func (*epollDriver) pull(c *conn, scratch []byte) (n int, ended bool) {
 	if errno == unix.EAGAIN || errno == unix.EINTR {
 		return 0, false
 	}
-	c.eof = c.eof || n <= 0 || c.secure != nil && c.secure.ended
+	if n <= 0 || c.secure != nil && c.secure.ended {
+		c.eof = true
+		c.hungUp.Store(true)
+	}
 	return max(n, 0), c.eof
 }

@@ -131,7 +131,11 @@ func (l *loop) proceed(c *conn) {
 	case delayed:
 		c.phase = pausing
 		c.Blocked.Store(true)
-		l.arm(c, c.events|unix.EPOLLRDHUP)
+		if c.suspended() {
+			l.arm(c, c.events|unix.EPOLLIN|unix.EPOLLRDHUP)
+		} else {
+			l.arm(c, c.events)
+		}
 		l.delay(c)
 	case blocked:
 		l.block(c)
@@ -204,7 +208,12 @@ func (l *loop) send(c *conn) {
 		l.driver.notifyMail(c)
 	}
 	if c.finish || c.eof && !c.more {
-		l.close(c)
+		// A request that ends its connection would do so again if a proxy repeated it.
+		if c.finish = true; c.v != ended && c.appendFarewell() {
+			l.send(c)
+		} else {
+			l.close(c)
+		}
 		return
 	}
 	if c.more { // the peer sent more requests than one run executes
@@ -289,6 +298,7 @@ func (l *loop) close(c *conn) {
 		return
 	}
 	c.removed = true
+	l.cancelDelay(c)
 	c.clearRevocable()
 	l.conns[c.fd] = nil
 	l.open--
@@ -296,7 +306,7 @@ func (l *loop) close(c *conn) {
 	if c.secure != nil {
 		c.secure.closeWrite(c.fd)
 	}
-	_ = unix.Close(c.fd) // also removes it from the epoll set
+	l.closeSocket(c)
 	l.srv.unregister(c)
 	c.Out.Buf, c.sent = nil, 0
 }

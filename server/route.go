@@ -104,7 +104,7 @@ func (x *executor) fence(c *conn, cmd *command.Command, view *cluster.View, n *f
 	}
 	if n.write {
 		if wait := c.PauseWait(x.node, cmd); wait != nil {
-			return "", c.delayUntil(wait)
+			return "", x.pause(c, wait)
 		}
 	}
 	if !member {
@@ -121,8 +121,8 @@ func (x *executor) fence(c *conn, cmd *command.Command, view *cluster.View, n *f
 
 // waitAtGate delays a command, for a limited time, until this or another node serves its slots.
 func (x *executor) waitAtGate(c *conn) (redirect string, v verdict) {
-	if c.wait = x.node.Cluster.Wait(); c.wait != nil {
-		return "", delayed
+	if wait := x.node.Cluster.Wait(); wait != nil {
+		return "", c.suspend(wait, gateGrace)
 	}
 	return resp.ErrClusterDown, proceed
 }

@@ -99,6 +99,7 @@ type Server struct {
 	started    atomic.Bool
 	stop       sync.Once
 	dismissal  dismissal
+	lingering  lingering
 	stopped    chan struct{} // closed when Shutdown begins
 	done       chan struct{} // closed when the driver has stopped
 	ended      chan struct{} // closed when shutdown is complete
@@ -293,6 +294,7 @@ func (s *Server) drain(ctx context.Context) {
 	s.node.FlushMessages(ctx)
 	_ = s.node.Replication.Close() // returns nil
 	s.replicas.Wait()
+	s.lingering.Wait()
 	s.node.Close()
 	if s.started.Load() {
 		<-s.done

@@ -15,13 +15,10 @@ func (l *loop) release(c *conn) {
 		l.close(c)
 		return
 	}
-	_ = l.ctl(unix.EPOLL_CTL_DEL, c.fd, 0, 0)
 	l.conns[c.fd] = nil
 	l.open--
 	c.removed = true
-	file := os.NewFile(uintptr(c.fd), "connection "+strconv.Itoa(c.fd))
-	nc, err := net.FileConn(file) // duplicates the descriptor
-	_ = file.Close()
+	nc, err := l.detachSocket(c)
 	if err != nil {
 		l.srv.log.Error("failed to detach connection from the event loop", "client", c.Addr, "err", err)
 		l.srv.unregister(c)
@@ -37,4 +34,12 @@ func (l *loop) release(c *conn) {
 		defer nc.Close()
 		l.srv.takeover(c, nc)
 	})
+}
+
+// detachSocket converts c's socket for use by a goroutine. It closes c.fd, even if it fails.
+func (l *loop) detachSocket(c *conn) (net.Conn, error) {
+	_ = l.ctl(unix.EPOLL_CTL_DEL, c.fd, 0, 0)
+	file := os.NewFile(uintptr(c.fd), "connection "+strconv.Itoa(c.fd))
+	defer file.Close()
+	return net.FileConn(file) // duplicates the descriptor
 }

@@ -20,6 +20,16 @@ func (c *Ctx) AwaitTimed(work func(context.Context), reply func(*Ctx)) {
 	c.task.AllowUnblock(&c.Client)
 }
 
+// AwaitDelay is Await for a request that has no effect until run is called after delay. It is
+// discarded if its client disconnects first.
+func (c *Ctx) AwaitDelay(delay func(context.Context), run func(*Ctx)) {
+	c.Await(delay, run)
+	c.delaying = true
+}
+
+// AwaitsDelay reports whether the connection is waiting in AwaitDelay.
+func (s *Session) AwaitsDelay() bool { return s.delaying }
+
 // Awaiting returns a channel that is closed when the pending request can reply, or nil if no
 // request is waiting.
 func (s *Session) Awaiting() <-chan struct{} {
@@ -35,7 +45,7 @@ func (s *Session) AwaitsTimed() bool { return s.task != nil && s.task.Timed() }
 // Finish replies to a request whose Awaiting channel is closed.
 func (c *Ctx) Finish() {
 	task, answer := c.task, c.taskReply
-	c.task, c.taskReply, c.querying = nil, nil, false
+	c.task, c.taskReply, c.querying, c.delaying = nil, nil, false, false
 	reply := len(c.Out.Buf)
 	if text := task.End(&c.Client); text != "" {
 		c.Out.Error(text)

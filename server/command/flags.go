@@ -90,7 +90,8 @@ const (
 	Repeatable
 	// Samples marks a command that picks elements at random (SPOP).
 	Samples
-	// Unrestricted is exempt from ACL rules and pauses. Such a command must grant no privilege.
+	// Unrestricted is exempt from ACL rules and pauses. Before such a command grants a privilege, it
+	// must call Ctx.RulesAllow.
 	Unrestricted
 )
 

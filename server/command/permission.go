@@ -78,6 +78,15 @@ func (s *Session) aclErrorInScript(n *node.Node, cmd *Command, args [][]byte) st
 // required if the names of the keys that it reads come from the data.
 func (c *Ctx) MayUseAllKeys() bool { return c.user.Permissions().AllKeys(c.Cmd.index, c.DB) }
 
+// RulesAllow reports whether the user could run the command if it were not Unrestricted.
+func (c *Ctx) RulesAllow() bool {
+	var q acl.Request
+	c.Cmd.fillACLRequest(&q, c.Args)
+	q.Unrestricted = false
+	reason, _ := c.user.Permissions().Check(&q)
+	return reason == acl.Allowed
+}
+
 // checkACL checks a request against the session's user, and logs a denial.
 func (s *Session) checkACL(n *node.Node, cmd *Command, args [][]byte, context string) acl.Reason {
 	perms := s.user.Permissions()

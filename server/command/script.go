@@ -50,6 +50,7 @@ func (c *Ctx) RunScript(s *script.Script, keys, args [][]byte) {
 	c.errorCounted = len(h.failure) > 0 && bytes.HasPrefix(c.Out.Buf[begin:], h.failure)
 	h.release()
 	if err == nil {
+		c.escapeError(begin, scriptErrorCode, reservedCodes...)
 		return
 	}
 	c.Txn.Rollback(mark)
@@ -170,6 +171,9 @@ func (h *scriptHost) Call(args [][]byte) []byte {
 	}
 	if bytes.HasPrefix(h.buf, []byte("-")) {
 		h.failure = append(h.failure[:0], bytes.TrimSuffix(h.buf, []byte("\r\n"))...)
+		if cmd != nil && cmd.Name == "select" && h.c.Proxied.Load() {
+			h.stop(errors.New(string(h.failure[1:]))) // redis.pcall would continue in the wrong database
+		}
 	}
 	return h.buf
 }
@@ -191,6 +195,10 @@ func (h *scriptHost) admit(cmd *Command, args [][]byte) string {
 		return "ERR Can not execute the command on a stale replica"
 	}
 	if text := h.c.aclErrorInScript(h.c.Node, cmd, args); text != "" {
+		return text
+	}
+	if text := h.c.keyspaceError(cmd, args); text != "" {
+		h.stop(errors.New(text)) // after redis.pcall, an error looks like an empty list of keys
 		return text
 	}
 	if h.readOnly && cmd.Flags&(Write|MayReplicate|CachesResult) != 0 {

@@ -64,6 +64,7 @@ type Session struct {
 	Spool *searchnet.Spool
 
 	querying     bool    // see AwaitsQuery
+	delaying     bool    // see AwaitsDelay
 	outcome      Outcome // of the command that just ran
 	neededBytes  int64   // see NeededBytes
 	lackedDisk   bool    // see NeededMemoryError

@@ -1,6 +1,7 @@
 package handlers_test
 
 import (
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -21,8 +22,8 @@ func TestPasswordGuessesAreThrottled(t *testing.T) {
 
 	const guesses = 12
 	began := time.Now()
-	for range guesses {
-		if err := guesser.Send("AUTH", "wrong"); err != nil {
+	for i := range guesses {
+		if err := guesser.Send("AUTH", strconv.Itoa(i)); err != nil {
 			t.Fatal(err)
 		}
 	}

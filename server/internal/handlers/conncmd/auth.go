@@ -8,6 +8,7 @@ import (
 	"github.com/cairndb/cairn/engine/wake"
 	"github.com/cairndb/cairn/server/acl"
 	"github.com/cairndb/cairn/server/command"
+	"github.com/cairndb/cairn/server/internal/audit"
 	"github.com/cairndb/cairn/server/internal/handlers/modules"
 	"github.com/cairndb/cairn/server/resp"
 )
@@ -34,7 +35,13 @@ func login(c *command.Ctx, name string, password []byte, onSuccess func(*command
 		c.Out.Error(errSlowLogin)
 	default:
 		password = bytes.Clone(password)
-		c.Await(func(ctx context.Context) { _ = wake.Sleep(ctx, wait) }, finish)
+		n, origin, cmd := c.Node, c.Origin(), c.Cmd.Name
+		c.AwaitDelay(func(ctx context.Context) {
+			// A disconnect must not hide a guess from the audit log.
+			if wake.Sleep(ctx, wait) != nil && n.Users.Authenticate(name, password) == nil {
+				n.Audit.Record(audit.Login, origin, name, cmd, acl.DeniedAuth.String())
+			}
+		}, finish)
 	}
 }
 

@@ -16,6 +16,12 @@ var proxyCommands = []*command.Command{{
 	Summary: "Manages a connection that serves a proxy's client. Used internally by cairn proxy.",
 	Sub: []*command.Command{
 		{
+			Name: "cairn.proxy|allowed", Arity: 3, Flags: proxyFlags, Run: proxyAllowed,
+			Categories: []string{"connection"}, Group: "connection", Since: "0.5.0", Complexity: "O(1)",
+			Summary: "Verifies that the user may run a command without keys, which the proxy emulates.",
+			Args:    []arg.Doc{arg.String("command")},
+		},
+		{
 			Name: "cairn.proxy|attach", Arity: 4, Flags: proxyFlags | command.NoAuth | command.AllowSubscribed, Run: proxyAttach,
 			Categories: []string{"connection"}, Group: "connection", Since: "0.5.0", Complexity: "O(1)",
 			Summary: "Resets the connection for a new client of a proxy.",
@@ -34,13 +40,28 @@ var proxyCommands = []*command.Command{{
 			Summary: "Waits until a subscriber has received the messages that any node has published so far.",
 		},
 		{
-			// It has no further category, so that +@connection and +@fast do not grant it.
-			Name: "cairn.proxy|ticket", Arity: 2, Flags: clientAdminFlags | command.NoMulti, Run: proxyTicket,
-			Group: "connection", Since: "0.5.0", Complexity: "O(1)",
-			Summary: "Returns the secret with which a proxy reports the addresses of its clients.",
+			// The handler checks the permission, which +@connection and +@fast must not grant.
+			Name: "cairn.proxy|ticket", Arity: 2, Flags: proxyFlags &^ command.Fast, Run: proxyTicket,
+			Categories: []string{"admin", "dangerous"}, Group: "connection", Since: "0.5.0", Complexity: "O(1)",
+			Summary: "Returns the secret with which a proxy reports the addresses of its clients, or null without permission.",
 		},
 	},
 }}
+
+func proxyAllowed(c *command.Ctx) {
+	cmd := c.Table().Find(c.Args[2])
+	if cmd == nil || cmd.Sub != nil || len(cmd.Keys) > 0 || cmd.GetKeys != nil {
+		c.Out.Error("ERR unknown command without keys '" + command.Excerpt(c.Args[2]) + "'")
+		return
+	}
+	args := make([][]byte, max(cmd.Arity, -cmd.Arity)) // the check relies on the arity
+	args[0] = c.Args[2]
+	if text := c.ACLError(c.Node, cmd, args); text != "" {
+		c.Out.Error(text)
+		return
+	}
+	c.Out.OK()
+}
 
 func proxyAttach(c *command.Ctx) {
 	origin := ""
@@ -67,4 +88,11 @@ func proxyConfine(c *command.Ctx) {
 	c.Out.OK()
 }
 
-func proxyTicket(c *command.Ctx) { c.Out.BulkString(c.Node.ProxyTicket()) }
+// proxyTicket logs no denial, because every proxy asks, and works without a ticket.
+func proxyTicket(c *command.Ctx) {
+	if !c.RulesAllow() {
+		c.Out.Null()
+		return
+	}
+	c.Out.BulkString(c.Node.ProxyTicket())
+}

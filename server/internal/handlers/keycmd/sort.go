@@ -179,7 +179,7 @@ func parseSort(c *command.Ctx, mayStore bool) (s sortRequest, ok bool) {
 			} else if !patternIsLocal(c, s.by) {
 				denyPattern(c, "BY")
 				return s, false
-			} else if !c.MayUseAllKeys() {
+			} else if !c.MayReadPattern(c.Args[i]) {
 				c.Out.Error("ERR BY option of SORT denied due to insufficient ACL permissions.")
 				return s, false
 			}
@@ -189,7 +189,7 @@ func parseSort(c *command.Ctx, mayStore bool) (s sortRequest, ok bool) {
 				denyPattern(c, "GET")
 				return s, false
 			}
-			if !c.MayUseAllKeys() {
+			if !c.MayReadPattern(c.Args[i]) {
 				c.Out.Error("ERR GET option of SORT denied due to insufficient ACL permissions.")
 				return s, false
 			}

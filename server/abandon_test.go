@@ -1,0 +1,162 @@
+package server
+
+import (
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/cairndb/cairn/server/internal/budget"
+	"github.com/cairndb/cairn/server/wire"
+	"github.com/cairndb/cairn/tools/poll"
+	"github.com/cairndb/cairn/tools/testnode"
+)
+
+// allTransports runs fn on both drivers, with and without TLS.
+func allTransports(t *testing.T, fn func(t *testing.T, srv *testServer, dial func() *wire.Conn)) {
+	mainDrivers(t, func(t *testing.T, s setup) {
+		t.Run("tcp", func(t *testing.T) {
+			t.Parallel()
+			srv := start(t, s)
+			fn(t, srv, srv.dial)
+		})
+		t.Run("tls", func(t *testing.T) {
+			t.Parallel()
+			a := testnode.NewAuthority(t)
+			srv := startTLS(t, s, a, "--tls-auth-clients", "no")
+			fn(t, srv, func() *wire.Conn { return wire.NewConn(tls.Client(srv.dial().Conn, clientTLSConfig(t, a, ""))) })
+		})
+	})
+}
+
+func (s *testServer) untilWaiting(n int) {
+	s.t.Helper()
+	poll.Until(s.t, fmt.Sprint(n, " requests wait"), func() bool { return s.node.Clients.Usage().Blocked == int64(n) })
+}
+
+func (s *testServer) untilConnected(n int) {
+	s.t.Helper()
+	poll.Until(s.t, fmt.Sprint(n, " clients remain"), func() bool { return s.node.Clients.Len() == n })
+}
+
+func halfClose(c *wire.Conn) {
+	closeWrite(c.Conn)
+	closeWrite(socketOf(c.Conn))
+}
+
+// expectLast checks the remaining replies of a connection, which must end without a reset.
+func expectLast(t *testing.T, c *wire.Conn, want ...string) {
+	t.Helper()
+	if got := receiveAll(t, c, len(want)); got != strings.Join(want, " ") {
+		t.Fatalf("got %s, want %s", got, want)
+	}
+	if v, err := c.Receive(); !errors.Is(err, io.EOF) {
+		t.Fatalf("got %v, %v; want EOF", v, err)
+	}
+}
+
+func TestPausedRequestOfDepartedClientIsDiscarded(t *testing.T) {
+	allTransports(t, func(t *testing.T, srv *testServer, dial func() *wire.Conn) {
+		admin := dial()
+		expect(t, admin, "CLIENT PAUSE 1000000 WRITE", "+OK")
+		for _, pipelined := range []int{0, 1, 200_000} { // the last one exceeds the sockets' buffers
+			c := dial()
+			_ = socketOf(c.Conn).(*net.TCPConn).SetWriteBuffer(128 << 10)
+			send(t, c, "INCR n")
+			srv.untilWaiting(1)
+			_ = c.SendRaw(strings.Repeat("INCR n\r\n", pipelined))
+			send(t, c)
+			_ = socketOf(c.Conn).Close()
+			srv.untilConnected(1)
+		}
+		c := dial()
+		send(t, c, "PING", "INCR n")
+		closeWrite(c.Conn) // with TLS, the socket stays open
+		expectLast(t, c, "+PONG")
+		expect(t, admin, "CLIENT UNPAUSE", "+OK")
+		expect(t, admin, "INCR n", ":1")
+	})
+}
+
+func TestPipelineBehindPausedRequestRunsInOrder(t *testing.T) {
+	allTransports(t, func(t *testing.T, srv *testServer, dial func() *wire.Conn) {
+		const requests = 300
+		srv.node.Clients.Pause(time.Now().Add(time.Hour), true)
+		c := dial()
+		for i := range requests {
+			_ = c.Send("SETRANGE", "k", fmt.Sprint(i), strings.Repeat("x", 1000))
+		}
+		send(t, c)
+		srv.untilWaiting(1)
+		srv.node.Clients.Unpause()
+		for i := range requests {
+			if got := receiveAll(t, c, 1); got != fmt.Sprint(":", i+1000) {
+				t.Fatalf("reply %d: got %s", i, got)
+			}
+		}
+		expect(t, c, "PING", "+PONG")
+	})
+}
+
+func TestWriteBehindMigrateIsDiscarded(t *testing.T) {
+	allTransports(t, func(t *testing.T, srv *testServer, dial func() *wire.Conn) {
+		target := start(t, setup{})
+		target.node.Clients.Pause(time.Now().Add(time.Hour), false)
+		admin, c := dial(), dial()
+		expect(t, admin, "SET k old", "+OK")
+		send(t, admin, "MIGRATE "+strings.Replace(target.addr, ":", " ", 1)+" k 0 1000000")
+		target.untilWaiting(1)
+		send(t, c, "SET k abandoned")
+		halfClose(c)
+		expectLast(t, c)
+		target.node.Clients.Unpause()
+		receiveAll(t, admin, 1)
+		expect(t, admin, "EXISTS k", ":0")
+	})
+}
+
+func TestAbandonedLoginIsDiscardedAndAudited(t *testing.T) {
+	mainDrivers(t, func(t *testing.T, s setup) {
+		file := filepath.Join(t.TempDir(), "audit")
+		s.args = append([]string{"--login-max-wait", "60000", "--audit-file", file, "--audit-classes", "login"}, s.args...)
+		srv := start(t, s)
+		for i := range 40 {
+			srv.node.LoginWait("127.0.0.1:1", "u", []byte{byte(i)})
+		}
+		c := srv.dial()
+		send(t, c, "AUTH guessed password")
+		halfClose(c)
+		expectLast(t, c)
+		poll.Until(t, "the guess is audited", func() bool {
+			events, _ := os.ReadFile(file)
+			return strings.Contains(string(events), "guessed")
+		})
+	})
+}
+
+func TestHalfClosedClientWaitsForItsTurn(t *testing.T) {
+	allTransports(t, func(t *testing.T, srv *testServer, dial func() *wire.Conn) {
+		c := dial()
+		expect(t, c, "CLIENT PAUSE 1", "+OK") // an earlier suspension must not affect later waits
+		expect(t, c, "PING", "+PONG")
+		var pool, lane budget.Account
+		b := srv.node.ClientMemory
+		pool.Open(b)
+		lane.Open(b)
+		lane.Reserve(b.Largest())
+		pool.Hold(b.Pool())
+		submit(t, c, []string{"DEBUG", "SLEEP", "0.01"}, []string{"SET", "k", strings.Repeat("x", 2*budget.Small)}, []string{"INCR", "n"})
+		halfClose(c)
+		srv.untilWaiting(1)
+		expect(t, dial(), fmt.Sprint("DEBUG SLEEP ", 3*gateGrace.Seconds()), "+OK")
+		pool.Close()
+		lane.Close()
+		expectLast(t, c, "+OK", "+OK", ":1")
+	})
+}
