@@ -111,7 +111,8 @@ func startLocalProxy(ctx context.Context, l net.Listener, seedPort int, out io.W
 	p, err := proxy.New(ctx, proxy.Options{
 		Seeds:    []string{fmt.Sprintf("127.0.0.1:%d", seedPort)},
 		RetryFor: proxy.DefaultRetryFor, MaxClients: proxy.DefaultMaxClients, Memory: proxy.DefaultMemory,
-		Logger: slog.New(slog.NewTextHandler(out, &slog.HandlerOptions{Level: slog.LevelWarn})),
+		SpillLimit: proxy.DefaultSpillLimit,
+		Logger:     slog.New(slog.NewTextHandler(out, &slog.HandlerOptions{Level: slog.LevelWarn})),
 	})
 	if err != nil {
 		return nil, fmt.Errorf("proxy: %w", err)

@@ -10,28 +10,33 @@ import (
 
 	"github.com/cairndb/cairn/cluster/certs"
 	"github.com/cairndb/cairn/cmd/cairn/internal/proxy"
+	"github.com/cairndb/cairn/cmd/cairn/internal/remote"
 	"github.com/cairndb/cairn/cmd/cairn/internal/tuning"
 )
 
 type proxyCmd struct {
-	Seeds          []string      `arg:"" name:"seed" sep:"none" help:"Nodes of the cluster (port, host:port or URL), separated by commas or spaces. The others are discovered."`
-	Listen         string        `default:"127.0.0.1:6379" help:"The address on which to serve clients."`
-	RetryFor       time.Duration `default:"20s" help:"How long a request waits for an unavailable shard. Set it above cluster-node-timeout."`
-	MaxClients     int           `default:"2000" help:"The maximum number of clients. Each may use a connection to every primary."`
-	Memory         string        `default:"256mb" help:"The memory limit of the process. It also limits the size of a request."`
-	Batching       bool          `default:"true" negatable:"" help:"Under load, send the small requests of clients with the same credentials together."`
-	MetricsAddress string        `placeholder:"HOST:PORT" help:"Serve Prometheus metrics at /metrics on this address."`
-	ProtectedMode  string        `default:"yes" enum:"yes,no" help:"Reject remote clients while the default user has no password: yes or no."`
-	TLSCertFile    string        `name:"tls-cert-file" type:"path" placeholder:"FILE" help:"Require TLS of clients, and present this certificate."`
-	TLSKeyFile     string        `name:"tls-key-file" type:"path" placeholder:"FILE" help:"The private key for --tls-cert-file."`
-	TLSCACertFile  string        `name:"tls-ca-cert-file" type:"path" placeholder:"FILE" help:"Require clients to present a certificate from this CA."`
-	passwordFlag   `embed:"" set:"password_help=Read the topology with this password. Requests of clients never use it."`
+	Seeds             []string      `arg:"" name:"seed" sep:"none" help:"Nodes of the cluster (port, host:port or URL), separated by commas or spaces. The others are discovered."`
+	Listen            string        `default:"127.0.0.1:6379" help:"The address on which to serve clients."`
+	RetryFor          time.Duration `default:"20s" help:"How long a request waits for an unavailable shard. Set it above cluster-node-timeout."`
+	MaxClients        int           `default:"2000" help:"The maximum number of clients. Each may use a connection to every primary."`
+	Memory            string        `default:"256mb" help:"The memory limit of the process. It also limits the size of a request."`
+	SpillLimit        string        `default:"1gb" help:"The space in the temporary directory for pipelines that do not fit into memory, or 0."`
+	Namespace         []string      `sep:"none" placeholder:"USER=TAG" help:"Prefix this user's keys with {TAG}, so that they share a slot. The user needs the key pattern ~{TAG}*. Repeatable."`
+	SplitTransactions []string      `sep:"none" placeholder:"USER" help:"Run this user's transactions as one per slot. They are then not atomic: use it for caches, not for queues. Repeatable."`
+	Batching          bool          `default:"true" negatable:"" help:"Under load, send the small requests of clients with the same credentials together."`
+	MetricsAddress    string        `placeholder:"HOST:PORT" help:"Serve Prometheus metrics at /metrics on this address."`
+	ProtectedMode     string        `default:"yes" enum:"yes,no" help:"Reject remote clients while the default user has no password: yes or no."`
+	TLSCertFile       string        `name:"tls-cert-file" type:"path" placeholder:"FILE" help:"Require TLS of clients, and present this certificate."`
+	TLSKeyFile        string        `name:"tls-key-file" type:"path" placeholder:"FILE" help:"The private key for --tls-cert-file."`
+	TLSCACertFile     string        `name:"tls-ca-cert-file" type:"path" placeholder:"FILE" help:"Require clients to present a certificate from this CA."`
+	passwordFlag      `embed:"" set:"password_help=Read the topology with this password. Requests of clients never use it."`
 }
 
 // Help is shown by "cairn proxy --help".
 func (proxyCmd) Help() string {
 	return `Presents a cluster as one standalone server, for programs that have no cluster client. Clients log in as ACL users of the cluster.
-Transactions, scripts and blocking commands must keep to one slot. MSET and DEL are atomic only per slot.
+Transactions, scripts and blocking commands must keep to one slot, unless you use --namespace or --split-transactions.
+MSET and DEL are atomic only per slot.
 
   cairn proxy 7000 --listen 127.0.0.1:6379
   redis-cli MSET a 1 b 2`
@@ -71,7 +76,7 @@ func (c *proxyCmd) Run(out *output, access *accessFlags) error {
 func (c *proxyCmd) options(access *accessFlags, log *slog.Logger) (o proxy.Options, err error) {
 	o = proxy.Options{
 		RetryFor: c.RetryFor, MaxClients: c.MaxClients, Logger: log,
-		Unprotected: c.ProtectedMode == "no", NoBatching: !c.Batching,
+		Unprotected: c.ProtectedMode == "no", NoBatching: !c.Batching, SplitTransactions: c.SplitTransactions,
 	}
 	if o.Seeds, o.Access, err = access.resolveAll(splitSeeds(c.Seeds), c.Password); err != nil {
 		return o, err
@@ -90,8 +95,38 @@ func (c *proxyCmd) options(access *accessFlags, log *slog.Logger) (o proxy.Optio
 	if o.Memory, err = parseMemoryFlag(c.Memory, proxy.MinMemory); err != nil {
 		return o, usageError("%w", err)
 	}
+	if o.SpillLimit, err = parseMemoryFlag(c.SpillLimit, 0); err != nil {
+		return o, usageError("--spill-limit %q: must be a size, such as 1gb", c.SpillLimit)
+	}
+	if o.Namespaces, err = c.namespaces(); err != nil {
+		return o, err
+	}
+	for _, user := range c.SplitTransactions {
+		if user == "" || o.Namespaces[user] != "" {
+			return o, usageError("--split-transactions %q: must be a user without a namespace", user)
+		}
+	}
 	o.TLS, err = c.clientTLS(log)
 	return o, err
+}
+
+func (c *proxyCmd) namespaces() (map[string]remote.Namespace, error) {
+	tags := map[string]remote.Namespace{}
+	for _, arg := range c.Namespace {
+		at := strings.LastIndexByte(arg, '=')
+		if at < 1 {
+			return nil, usageError("--namespace %q: must be USER=TAG", arg)
+		}
+		user, tag := arg[:at], remote.Namespace("")
+		if err := tag.UnmarshalText([]byte(arg[at+1:])); err != nil {
+			return nil, usageError("--namespace %q: %w", arg, err)
+		}
+		if tags[user] != "" {
+			return nil, usageError("--namespace %q: this user already has a namespace", arg)
+		}
+		tags[user] = tag
+	}
+	return tags, nil
 }
 
 // splitSeeds splits arguments at commas, except for those in a URL's password.

@@ -32,11 +32,16 @@ func TestProxyStartupErrors(t *testing.T) {
 		t.Fatal(err)
 	}
 	for flags, want := range map[string]string{
-		"":                  "1 cairn: failed to read the topology",
-		"--memory 1mb":      "2 cairn: --memory 1mb",
-		"--listen 6379":     "2 cairn: --listen 6379",
-		"--max-clients 0":   "2 cairn: --max-clients 0",
-		"--tls-cert-file x": "2 cairn: TLS for clients needs both",
+		"":                                       "1 cairn: failed to read the topology",
+		"--memory 1mb":                           "2 cairn: --memory 1mb",
+		"--listen 6379":                          "2 cairn: --listen 6379",
+		"--max-clients 0":                        "2 cairn: --max-clients 0",
+		"--namespace u":                          `2 cairn: --namespace "u": must be USER=TAG`,
+		"--namespace u=a}":                       `2 cairn: --namespace "u=a}": the tag`,
+		"--namespace u=a --namespace u=b":        `2 cairn: --namespace "u=b": this user already`,
+		"--namespace u=a --split-transactions u": `2 cairn: --split-transactions "u"`,
+		"--spill-limit much":                     `2 cairn: --spill-limit "much"`,
+		"--tls-cert-file x":                      "2 cairn: TLS for clients needs both",
 	} {
 		var text bytes.Buffer
 		code := run(strings.Fields(fmt.Sprint("proxy ", port, " ", flags)), &output{stdout: &text, stderr: &text})

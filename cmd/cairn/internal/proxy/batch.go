@@ -18,8 +18,8 @@ import (
 // processor, so that others can join, and then sends the batch on its own link.
 //
 // Nothing waits for a timer or for an earlier batch. A batch's replies are buffered, so a slow
-// client delays no other. A batch has only reads or only writes: reads do not wait for the writes'
-// syncs, and a read whose reply is too large can run again without being overtaken.
+// client delays no other. Shares with writes have their own batches, so that the others do not wait
+// for syncs. A read whose reply is too large runs again, unless a write would have overtaken it.
 
 const (
 	minBatchingClients = 8
@@ -50,8 +50,9 @@ func returnsOldValue(args [][]byte) bool {
 
 // share is the part of a round that goes to one node.
 type share struct {
-	link *link
-	ops  []*op
+	link    *link
+	ops     []*op
+	effects effect // of all ops
 
 	// batch is nil if the session reads the replies from link. Otherwise, the ops and the following
 	// fields belong to the batch until it signals done.
@@ -59,7 +60,10 @@ type share struct {
 	leads    bool
 	done     *sync.WaitGroup
 	replies  []byte
-	tooLarge bool
+	overflow account // for the replies beyond maxShareReplies
+	current  int     // the index of the op whose reply is being read
+	start    int     // of that reply in replies
+	large    *spool  // holds that reply instead
 }
 
 type batchKey struct {
@@ -71,6 +75,9 @@ type batch struct {
 	key    batchKey
 	shares []*share
 	bytes  int
+
+	mu      sync.Mutex
+	running *link // set while replies to writes are outstanding
 }
 
 // openBatches holds a node's batches that can still be joined.
@@ -98,9 +105,10 @@ func (o *openBatches) seal(b *batch) {
 	}
 }
 
-// mayBatch excludes subscribers, whose links can be closed at any time.
+// mayBatch excludes subscribers, whose links can be closed at any time, and sessions that would lose
+// their watched keys in a recall.
 func (s *session) mayBatch() bool {
-	return !s.o.NoBatching && s.subscription == nil && s.client.smallWrites >= warmUpWrites &&
+	return !s.o.NoBatching && s.subscription == nil && s.watch == nil && !s.client.closed.Load() && s.client.smallWrites >= warmUpWrites &&
 		s.stats.clients.Load() >= minBatchingClients
 }
 
@@ -109,16 +117,16 @@ func (s *session) offer(r *round, sh *share) {
 	if len(sh.ops) > maxShareOps || !sh.link.loggedIn {
 		return
 	}
-	kind, bytes := sh.ops[0].effect, 0
+	bytes := 0
 	for _, o := range sh.ops {
-		if bytes += sizeOf(o.args); o.effect != kind || kind&brief == 0 || returnsOldValue(o.args) {
+		if bytes += sizeOf(o.args); o.effect&brief == 0 || o.effect&once != 0 && returnsOldValue(o.args) {
 			return
 		}
 	}
 	if bytes <= maxCopied && s.scratch.add(maxShareReplies) {
-		sh.done = &r.batched
+		sh.done, sh.overflow.usage = &r.batched, &s.usage
 		r.batched.Add(1)
-		sh.link.node.batches.join(batchKey{s.identity(), kind&once != 0}, sh, bytes)
+		sh.link.node.batches.join(batchKey{s.identity(), sh.effects&once != 0}, sh, bytes)
 	}
 }
 
@@ -127,7 +135,7 @@ func (s *session) sendShares(r *round) {
 	leads, batching := false, s.mayBatch()
 	for i := range r.shares {
 		sh := &r.shares[i]
-		if batching {
+		if sh.link.use(sh.ops[0].slot, sh.effects); batching {
 			s.offer(r, sh)
 		}
 		leads = leads || sh.leads
@@ -136,31 +144,38 @@ func (s *session) sendShares(r *round) {
 		runtime.Gosched()
 	}
 	for i := range r.shares {
-		sh := &r.shares[i]
-		if sh.leads {
-			if sh.link.node.batches.seal(sh.batch); len(sh.batch.shares) == 1 {
-				sh.batch = nil
-				r.batched.Done()
-			} else if len(r.shares) == 1 {
-				sh.batch.run()
-			} else {
-				go sh.batch.run() // its members must not wait for this round's other nodes
-			}
-		}
-		if sh.batch == nil {
-			for _, o := range sh.ops {
-				r.requests = append(r.requests, o.args)
-			}
-			sh.link.send(r.requests...)
-			clear(r.requests)
-			r.requests = r.requests[:0]
-		}
+		s.sendShare(r, &r.shares[i])
 	}
 	r.batched.Wait()
 	for i := range r.shares {
 		if sh := &r.shares[i]; sh.batch != nil {
 			s.settleShare(sh)
 		}
+	}
+}
+
+func (s *session) sendShare(r *round, sh *share) {
+	if sh.leads {
+		if sh.link.node.batches.seal(sh.batch); len(sh.batch.shares) == 1 {
+			sh.batch, sh.leads = nil, false
+			r.batched.Done()
+		}
+	}
+	if sh.batch == nil {
+		for _, o := range sh.ops {
+			r.requests = append(r.requests, o.args)
+		}
+		sh.link.send(r.requests...)
+		clear(r.requests)
+		r.requests = r.requests[:0]
+	}
+	if sh.effects&once != 0 {
+		s.unanswered.add(sh.link, sh.batch)
+	}
+	if sh.leads && len(r.shares) == 1 {
+		sh.batch.run()
+	} else if sh.leads {
+		go sh.batch.run() // its members must not wait for this round's other nodes
 	}
 }
 
@@ -175,24 +190,22 @@ func (b *batch) run() {
 		}
 	}
 	l.endWrite(w)
+	b.setRunning(l)
 	var err error
 	for _, sh := range b.shares {
-		for _, o := range sh.ops {
+		for i, o := range sh.ops {
 			if err != nil {
 				o.err = err
 				unread++
-				continue
+			} else if o.reply, o.err = sh.read(l, i); o.err != nil && (!b.key.writes || !errors.Is(o.err, errLargeReply)) {
+				err = o.err
 			}
-			start := len(sh.replies)
-			if err = copyValues(sh, l.in, 1); err == nil && sh.tooLarge {
-				err = errLargeReply
-			}
-			o.reply, o.err = slices.Clip(sh.replies[start:]), err
 		}
 		if sh != leader {
 			sh.done.Done()
 		}
 	}
+	b.setRunning(nil)
 	if errors.Is(err, errLargeReply) { // more large replies may follow, for which only the leader waits
 		err = copyValues(io.Discard, l.in, unread)
 	}
@@ -203,12 +216,56 @@ func (b *batch) run() {
 	leader.done.Done()
 }
 
+func (b *batch) setRunning(l *link) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.running = l
+}
+
+func (b *batch) recall(c *client) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.running != nil {
+		b.running.recall(c)
+	}
+}
+
+// read buffers the reply to op i.
+func (sh *share) read(l *link, i int) (value, error) {
+	sh.current, sh.start, sh.large = i, len(sh.replies), nil
+	_, err := l.peekError()
+	if err == nil {
+		err = copyValues(sh, l.in, 1)
+	}
+	switch {
+	case err != nil || sh.large == nil:
+		return slices.Clip(sh.replies[sh.start:]), err
+	case sh.large.overflow:
+		return nil, errLargeReply
+	}
+	return sh.large.buf, nil
+}
+
 // Write buffers a part of a reply.
 func (sh *share) Write(b []byte) (int, error) {
-	if sh.tooLarge = sh.tooLarge || !sh.batch.key.writes && len(sh.replies)+len(b) > maxShareReplies; !sh.tooLarge {
-		sh.replies = append(sh.replies, b...)
+	if sh.large == nil {
+		o := sh.ops[sh.current]
+		if len(sh.replies)+len(b) <= maxShareReplies || o.effect&once != 0 {
+			sh.replies = append(sh.replies, b...)
+			return len(b), nil
+		}
+		overtaken := slices.ContainsFunc(sh.ops[sh.current:], func(later *op) bool { return later.slot == o.slot && later.effect&once != 0 })
+		sh.large = &spool{account: &sh.overflow, overflow: !overtaken}
+		_, _ = sh.large.Write(sh.replies[sh.start:])
+		sh.replies = sh.replies[:sh.start]
 	}
-	return len(b), nil
+	return sh.large.Write(b)
+}
+
+func (sh *share) release() {
+	if sh.overflow.held > 0 {
+		sh.overflow.resize(0)
+	}
 }
 
 func (s *session) settleShare(sh *share) {

@@ -73,6 +73,7 @@ func (t *timeout) apply(args [][]byte) [][]byte {
 // awaitBlocked waits until a blocking command replies or its link fails. If the client closes its
 // side, so does the link, and the node reacts as it would to the client.
 func (s *session) awaitBlocked(l *link) {
+	s.publishProfile()
 	if s.out.Flush() != nil {
 		s.client.leave()
 	}
@@ -85,7 +86,9 @@ func (s *session) awaitBlocked(l *link) {
 	if _, err := l.in.Peek(1); err != nil {
 		l.abort()
 	}
-	l.halfClosed = !stop()
+	if !stop() {
+		l.halfClosed.Store(true)
+	}
 }
 
 // pinStreamIDs replaces each $ in XREAD with the ID of the stream's last entry. Otherwise a second

@@ -28,6 +28,9 @@ func (s *session) withConfirmedView(fn func(*view) error) error {
 		if !errors.As(err, new(retryError)) {
 			return err
 		}
+		for _, addr := range v.primaries() {
+			b.backdate(s.cluster.outageStart(addr, retryError{cause: err}))
+		}
 		if err := s.pause(&b, err); err != nil {
 			return err
 		}
@@ -41,11 +44,12 @@ func (s *session) confirm(v *view) error {
 	return nil
 }
 
-// scatter sends a request to each node once. Each op then has an error, or a reply on its link.
-func (s *session) scatter(addrs []string, args [][]byte, e effect) []op {
+// scatter sends a repeatable request to each node once. Each op then has an error, or a reply
+// on its link.
+func (s *session) scatter(addrs []string, args [][]byte) []op {
 	ops := make([]op, len(addrs))
 	for i, addr := range addrs {
-		ops[i] = op{args: args, effect: e}
+		ops[i] = op{args: args, slot: anyNode}
 		ops[i].err = s.aim(&ops[i], wire.Hop{Addr: addr})
 	}
 	for i := range ops {
@@ -82,7 +86,7 @@ func (s *session) gather(ops []op) (replies []value, failure error) {
 // askAll returns each shard's reply to a repeatable request, during which no slot changed owner.
 func (s *session) askAll(args [][]byte) (replies []value, err error) {
 	err = s.withConfirmedView(func(v *view) (err error) {
-		if replies, err = s.gather(s.scatter(v.primaries(), args, 0)); err != nil {
+		if replies, err = s.gather(s.scatter(v.primaries(), args)); err != nil {
 			return err
 		}
 		return s.confirm(v)
@@ -92,7 +96,7 @@ func (s *session) askAll(args [][]byte) (replies []value, err error) {
 
 // askResponsive is like gather for those of the nodes that are not known to be down.
 func (s *session) askResponsive(addrs []string, args [][]byte) ([]value, error) {
-	return s.gather(s.scatter(slices.DeleteFunc(addrs, s.cluster.isSilent), args, 0))
+	return s.gather(s.scatter(slices.DeleteFunc(addrs, s.cluster.isSilent), args))
 }
 
 // askAvailable is like askAll, but needs a reply from only one shard.
@@ -121,6 +125,28 @@ func (s *session) dbsize(_ *route, args [][]byte) error {
 	return nil
 }
 
+// lastSave returns the time by which all shards had saved.
+func (s *session) lastSave(_ *route, args [][]byte) error {
+	replies, err := s.askAll(args)
+	if err == nil {
+		s.writeMinimum(replies)
+	}
+	return err
+}
+
+// functionStats prefers a shard on which a function is running.
+func (s *session) functionStats(_ *route, args [][]byte) error {
+	replies, err := s.gather(s.scatter(s.cluster.view.Load().primaries(), args))
+	if errors.As(err, new(retryError)) {
+		replies, err = s.askAll(args)
+	}
+	if err == nil {
+		running := slices.IndexFunc(replies, func(v value) bool { return len(v.fields()["running_script"].elements()) > 0 })
+		s.out.Write(replies[max(running, 0)])
+	}
+	return err
+}
+
 func (s *session) randomKey(_ *route, args [][]byte) error {
 	replies, err := s.askAll(args)
 	if err != nil {
@@ -138,7 +164,7 @@ func (s *session) randomKey(_ *route, args [][]byte) error {
 // elements can be streamed after the ownership has been checked.
 func (s *session) listKeys(_ *route, args [][]byte) error {
 	return s.withConfirmedView(func(v *view) error {
-		ops := s.scatter(v.primaries(), args, 0)
+		ops := s.scatter(v.primaries(), args)
 		counts, total := make([]int, len(ops)), 0
 		var failure error
 		for i := range ops {
@@ -175,10 +201,13 @@ func (s *session) writeAll(args [][]byte) (v *view, reply value, failure error) 
 	if err := s.withConfirmedView(func(confirmed *view) error { v = confirmed; return nil }); err != nil {
 		return nil, nil, err
 	}
+	if err := s.confirmClient(); err != nil {
+		return nil, nil, err
+	}
 	for _, shard := range v.Shards {
-		o := &op{args: args, effect: once | writes}
+		o := &op{args: args, effect: once | writes | continues}
 		members := append([]string{shard.Primary}, shard.Replicas...)
-		var b backoff
+		b := backoff{effect: o.effect}
 		err := s.attemptOnShard(o, members)
 		for errors.As(err, new(retryError)) {
 			s.cluster.requestRefresh("")
@@ -274,7 +303,7 @@ func (s *session) scriptExists(_ *route, args [][]byte) error {
 // firstSuccess runs a request on all shards, of which only some may have the script.
 func (s *session) firstSuccess(_ *route, args [][]byte) error {
 	return s.withConfirmedView(func(v *view) error {
-		replies, err := s.gather(s.scatter(v.primaries(), args, 0))
+		replies, err := s.gather(s.scatter(v.primaries(), args))
 		if len(replies) == 0 {
 			return err
 		}

@@ -1,10 +1,13 @@
 package proxy
 
 import (
+	"context"
 	"crypto/tls"
 	"math"
 	"runtime"
+	"sync"
 	"sync/atomic"
+	"time"
 )
 
 // Estimates of memory that is not charged as it is allocated.
@@ -48,6 +51,13 @@ type budget struct {
 	garbage  atomic.Int64 // from large buffers, since the last forced collection
 	used     atomic.Int64
 	backlogs atomic.Int64 // the part of used that holds unparsed pipelines
+	large    atomic.Int64 // the part of used that accounts above smallAccount hold
+
+	// These serve account.await.
+	evict                 func() bool // ends a session whose client has left, if there is one
+	turn                  chan struct{}
+	waiting, waitingLarge atomic.Int64 // the parts of used and large that waiting sessions hold
+	granted               atomic.Int64 // the clock value at which a wait last succeeded
 }
 
 func (b *budget) unreserved() int64 { return b.limit - b.limit/8 }
@@ -79,14 +89,20 @@ func (b *budget) give(n int64) {
 
 // usage is the part of the budget that one session's accounts hold.
 type usage struct {
-	budget *budget
-	total  atomic.Int64
+	budget       *budget
+	ctx          context.Context // ends waits
+	total, large atomic.Int64
+
+	turnMu    sync.Mutex
+	turnStart time.Duration              // a clock value
+	turn      atomic.Pointer[time.Timer] // runs while the session has the turn
 }
 
 // account is one use of the budget. It is not safe for concurrent use.
 type account struct {
 	*usage
 	size, held int64 // held is size, rounded up to granules
+	spills     bool  // it grows while its session waits, so it does not count as large
 }
 
 // resize reports false, and changes nothing, if the budget lacks the memory. The first granule is
@@ -108,14 +124,25 @@ func (a *account) resize(size int64) bool {
 		return false
 	}
 	a.total.Add(held - a.held)
+	if change := largePart(held) - largePart(a.held); change != 0 && !a.spills {
+		a.large.Add(change)
+		a.budget.large.Add(change)
+	}
 	a.size, a.held = size, held
 	return true
 }
 
+func largePart(held int64) int64 {
+	if held > smallAccount {
+		return held
+	}
+	return 0
+}
+
 func (a *account) add(n int) bool { return a.resize(max(0, a.size+int64(n))) }
 
-// spool is a buffer that is charged to an account. If the budget is exhausted, it discards all data
-// instead of failing, so that the rest of a reply is still consumed.
+// spool is a buffer that is charged to an account. If it cannot get the memory, it discards all
+// data instead of failing, so that the rest of a reply is still consumed.
 type spool struct {
 	account  *account
 	buf      []byte
@@ -128,7 +155,7 @@ func (s *spool) grow(n int) {
 	if need <= old || s.overflow {
 		return
 	}
-	if size := max(need, old+old/2); s.account.add(size) || size <= tinyReply {
+	if size := max(need, old+old/2); s.account.reserve(size) || size <= tinyReply {
 		s.buf = append(make([]byte, 0, size), s.buf...)
 	} else {
 		s.buf, s.overflow = nil, true

@@ -2,9 +2,8 @@ package proxy
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
-	"io"
+	"math"
 	"net"
 	"os"
 	"slices"
@@ -16,15 +15,13 @@ import (
 const (
 	// readAheadDelay is the longest time for which a busy session ignores its client.
 	readAheadDelay = 50 * time.Millisecond
-	// firstChunk suffices to notice a disconnection. Later chunks are only for stalled sessions.
-	firstChunk, laterChunk = 512, 32 << 10
 	// stallTimeout is how long a client may hold much memory without making progress.
 	stallTimeout = 15 * time.Second
-	// lingerTimeout is how long a closing connection waits for the client to close its side.
-	lingerTimeout = 250 * time.Millisecond
+	// maxUnsent covers the sockets' buffers, which must be read before a disconnection shows.
+	maxUnsent = 16 << 20
 )
 
-// client is the connection to a client. Between two calls of Read, another goroutine may read
+// client is the connection to a client. Between two calls of read, another goroutine may read
 // ahead, for two reasons. It notices that the client has left. And many libraries send an entire
 // pipeline before they read a reply, so they would deadlock with a session that only writes.
 type client struct {
@@ -33,9 +30,17 @@ type client struct {
 	gone     context.Context
 	leave    context.CancelFunc
 	draining context.Context
+	detach   func() bool
+	onClosed func() // see session.noteClosed
+
+	// These serve confirmClient. The times are clock values.
+	closed                       atomic.Bool  // the client has closed its side
+	waited                       atomic.Int64 // when it was last known not to have, or its writes were recalled
+	readAt, wroteAt, confirmedAt time.Duration
 
 	smallWrites   int64         // since the last write that may have been part of a large reply
 	reads, writes atomic.Uint64 // odd during a call
+	fills         atomic.Uint64 // reads into the backlog
 	loggedIn      atomic.Bool
 	blocked       atomic.Bool // a blocking command is running
 
@@ -46,17 +51,15 @@ type client struct {
 	stop, done  chan struct{} // nil unless readAhead is running
 
 	// These belong to readAhead while it runs.
-	backlog [][]byte
-	offset  int // in backlog[0]
-	memory  account
+	backlog backlog
 	readErr error
 }
 
-func newClient(draining context.Context, conn net.Conn, u *usage) *client {
-	c := &client{conn: conn, draining: draining, memory: account{usage: u}}
+func newClient(draining context.Context, conn net.Conn, s *session) *client {
+	c := &client{conn: conn, draining: draining, onClosed: s.noteClosed}
+	c.backlog.memory, c.backlog.disk = account{usage: &s.usage, spills: true}, &s.spill
 	c.gone, c.leave = context.WithCancel(draining)
-	context.AfterFunc(c.gone, c.interrupt)
-	c.timer = time.AfterFunc(readAheadDelay, c.readAhead)
+	c.detach = context.AfterFunc(draining, c.interrupt)
 	return c
 }
 
@@ -73,13 +76,14 @@ func (c *client) Write(b []byte) (int, error) {
 			return 0, errClientGone
 		}
 	}
+	c.wroteAt = clock()
 	return len(b), nil
 }
 
 // watchStalls calls onStall if the session waits for the client for an entire period, while it
-// holds memory that others may need.
+// holds resources that others may need.
 func (c *client) watchStalls(ctx context.Context, period time.Duration, onStall func()) {
-	reads, writes := c.reads.Load(), c.writes.Load()
+	reads, writes, fills := c.reads.Load(), c.writes.Load(), c.fills.Load()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if ctx.Err() != nil {
@@ -87,7 +91,7 @@ func (c *client) watchStalls(ctx context.Context, period time.Duration, onStall 
 	}
 	c.watchdog = time.AfterFunc(period, func() {
 		stalled := reads%2 == 1 && reads == c.reads.Load() || writes%2 == 1 && writes == c.writes.Load()
-		if b := c.memory.budget; stalled && c.memory.total.Load() > 2*smallAccount && b.used.Load() > b.limit/4 {
+		if stalled && fills == c.fills.Load() && c.backlog.isScarce() {
 			onStall()
 		}
 		c.watchStalls(ctx, period, onStall)
@@ -103,28 +107,28 @@ func (c *client) stopWatching() {
 	}
 }
 
-func (c *client) Read(b []byte) (int, error) {
+// read waits for input. It returns 0 after the timeout, unless that is 0.
+func (c *client) read(b []byte, timeout time.Duration) (int, error) {
 	c.setIdle()
 	defer c.setBusy()
+	if timeout > 0 {
+		_ = c.conn.SetReadDeadline(time.Now().Add(timeout))
+		defer func() { _ = c.conn.SetReadDeadline(time.Time{}) }()
+	}
 	if c.draining.Err() != nil {
 		return 0, errClientGone
 	}
-	for len(c.backlog) > 0 {
-		chunk := c.backlog[0]
-		n := copy(b, chunk[c.offset:])
-		if c.offset += n; c.offset == len(chunk) {
-			c.backlog[0], c.backlog, c.offset = nil, c.backlog[1:], 0
-			c.charge(-cap(chunk))
-		}
-		if n > 0 {
-			return n, nil
-		}
+	n, err := c.backlog.read(b)
+	if n > 0 || err != nil {
+		return n, err
 	}
-	n := 0
 	if c.readErr == nil {
 		c.reads.Add(1)
-		n, c.readErr = c.conn.Read(b)
+		n, err = c.conn.Read(b)
 		c.reads.Add(1)
+		if c.readAt = clock(); err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
+			c.readErr = err
+		}
 	}
 	if n == 0 && c.readErr != nil {
 		return 0, errClientGone
@@ -137,10 +141,12 @@ func (c *client) Read(b []byte) (int, error) {
 func (c *client) setBusy() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.busy = true; !c.armed {
-		c.armed = true
+	if c.timer == nil {
+		c.timer = time.AfterFunc(readAheadDelay, c.readAhead)
+	} else if !c.armed {
 		c.timer.Reset(readAheadDelay)
 	}
+	c.busy, c.armed = true, true
 }
 
 func (c *client) setIdle() {
@@ -175,18 +181,23 @@ func (c *client) readAhead() {
 	c.mu.Unlock()
 	defer close(done)
 
+	if !c.blocked.Load() {
+		c.checkPeer()
+	}
 	var stalledWrite uint64 // the value of c.writes before the last wait
-	for c.readErr == nil {
+	for waits := 0; ; waits++ {
 		writes := c.writes.Load()
-		stalled := writes%2 == 1 && writes == stalledWrite
-		if c.makeSpace(c.loggedIn.Load() && (stalled || c.blocked.Load())) {
-			last := &c.backlog[len(c.backlog)-1]
-			n, err := c.conn.Read((*last)[len(*last):cap(*last)])
-			if *last = (*last)[:len(*last)+n]; errors.Is(err, os.ErrDeadlineExceeded) {
+		for c.readErr == nil {
+			space := c.backlog.space(c.backlogLimit(waits > 0 && c.writes.Load() == stalledWrite))
+			if space == nil {
+				break
+			}
+			if !c.fill(space) {
 				return
 			}
-			c.readErr = err
-			continue
+		}
+		if c.checkPeer(); c.closed.Load() {
+			c.onClosed()
 		}
 		stalledWrite = writes
 		select {
@@ -195,66 +206,47 @@ func (c *client) readAhead() {
 		case <-time.After(readAheadDelay):
 		}
 	}
-	c.leave()
 }
 
-// makeSpace reports whether the backlog's last chunk has space. All backlogs together never take
-// more than they leave.
-func (c *client) makeSpace(mayGrow bool) bool {
-	size := firstChunk
-	if n := len(c.backlog); n > 0 {
-		if last := c.backlog[n-1]; len(last) < cap(last) {
-			return true
-		}
-		if b := c.memory.budget; !mayGrow || b.backlogs.Load() > b.limit-b.used.Load() {
-			return false
-		}
-		size = laterChunk
+// backlogLimit lets the backlog grow only if the session makes no progress.
+func (c *client) backlogLimit(stalled bool) int {
+	switch {
+	case !c.loggedIn.Load():
+	case c.blocked.Load() || stalled && c.writes.Load()%2 == 1:
+		return math.MaxInt
+	case stalled && !c.closed.Load():
+		return maxUnsent
 	}
-	if !c.charge(size) {
+	return 0
+}
+
+// fill reads into the backlog, and reports false if it was interrupted.
+func (c *client) fill(space []byte) bool {
+	began := clock()
+	n, err := c.conn.Read(space)
+	c.fills.Add(1)
+	if c.backlog.filled(n); errors.Is(err, os.ErrDeadlineExceeded) {
 		return false
 	}
-	c.backlog = append(c.backlog, make([]byte, 0, size))
-	return true
-}
-
-func (c *client) charge(n int) bool {
-	ok := c.memory.add(n)
-	if ok {
-		c.memory.budget.backlogs.Add(int64(n))
+	if c.readErr = err; err != nil {
+		if now := clock(); now-began > minWait && !c.closed.Load() {
+			c.waited.Store(int64(now))
+		}
+		c.markClosed()
 	}
-	return ok
+	return true
 }
 
 func (c *client) close() {
 	c.setIdle()
-	c.timer.Stop()
-	c.backlog = nil
-	c.charge(-int(c.memory.size))
-	closeGracefully(c.conn)
+	if c.detach(); c.timer != nil {
+		c.timer.Stop()
+	}
+	c.backlog.close()
+	if c.readErr != nil && c.conn == socketOf(c.conn) { // nothing is unread
+		_ = c.conn.Close()
+	} else {
+		closeGracefully(c.conn)
+	}
 	c.leave()
-}
-
-// closeGracefully discards unread requests first. They would make the kernel reset the connection,
-// which can destroy the last replies.
-func closeGracefully(conn net.Conn) {
-	closeWrite(conn)
-	socket := socketOf(conn)
-	_ = socket.SetReadDeadline(time.Now().Add(lingerTimeout))
-	_, _ = io.Copy(io.Discard, socket)
-	_ = socket.Close()
-}
-
-func closeWrite(conn net.Conn) {
-	if c, ok := conn.(interface{ CloseWrite() error }); ok {
-		_ = c.CloseWrite()
-	}
-}
-
-// socketOf returns the connection below TLS, which can be closed without blocking.
-func socketOf(conn net.Conn) net.Conn {
-	if c, ok := conn.(*tls.Conn); ok {
-		return c.NetConn()
-	}
-	return conn
 }

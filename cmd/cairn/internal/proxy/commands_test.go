@@ -39,7 +39,11 @@ func TestCluster(t *testing.T) {
 		"commands": testCommands, "transactions": testTransactions, "scan": testScan, "pubsub": testPubSub,
 		"blocking": testBlocking, "search": testSearch, "malformed": testMalformed, "users": testUsers,
 		"batches": testBatches, "memory": testMemory, "long pipeline": testLongPipeline, "shutdown": testShutdown,
-		"max clients": testMaxClients, "stalls": testStalls,
+		"max clients": testMaxClients, "stalls": testStalls, "concurrent requests": testConcurrentRequests,
+		"mixed batches": testMixedBatches, "departures": testDepartures, "half-close": testHalfClose, "reuse": testReuse,
+		"failed select": testFailedSelect, "client list": testClientList, "whole keyspace": testWholeKeyspace,
+		"namespace": testNamespace, "namespace events": testNamespaceEvents, "split transactions": testSplitTransactions,
+		"recalled batch": testRecalledBatch, "several proxies": testSeveralProxies,
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := fixture{nodes, startProxy(t, nodes[0].Addr(), smallMemory)}
@@ -60,7 +64,7 @@ func testCommands(t *testing.T, f fixture) {
 			RENAME a b => -CROSSSLOT ...; MSETNX a 1 x 2 => -CROSSSLOT ...
 			SELECT 1 => OK; MGET a b c => [nil nil nil]; RANDOMKEY => nil; SET c 5 => OK; RANDOMKEY => c
 			SELECT 9 => -ERR DB index...; CLIENT INFO => ...laddr=` + f.addr + `...name=me...db=1...
-			WAIT 0 0 => 0; WAITAOF 1 0 0 => [1 0]; WAIT x 0 => -ERR value...
+			SELECT 1 => OK; WAIT 0 0 => 0; WAITAOF 1 0 0 => [1 0]; WAIT x 0 => -ERR value...
 			FLUSHDB => OK; RESET => RESET; CLIENT GETNAME => nil; DEL a b b x => 2; UNLINK c {a}2 => 2
 			JSON.SET a $ 1 => OK; JSON.SET b $ 2 => OK; JSON.MGET a c b . => [1 nil 2]; DEL a b => 2
 			EVAL return~~1 1 a => 1; EVALSHA ` + sha + ` 1 b => 1; MULTI => OK; EVALSHA ` + sha + ` 1 c => QUEUED; EXEC => [1]
@@ -94,6 +98,84 @@ func testTransactions(t *testing.T, f fixture) {
 	c.play("MULTI => OK; INCR a => QUEUED; EXEC => nil; WATCH a => OK; UNWATCH => OK")
 	other.play("INCR a => 3")
 	c.play("WATCH {a}2 => OK; MULTI => OK; INCR a => QUEUED; EXEC => [4]")
+}
+
+func testSplitTransactions(t *testing.T, f fixture) {
+	f.onNodes(t, "ACL SETUSER cache on nopass ~a ~b ~c ~{a}* &* +@all => OK; ACL SETUSER single on nopass ~* +@all -multi => OK")
+	p := startProxy(t, f.nodes[0].Addr(), func(o *Options) { o.SplitTransactions = []string{"cache", "single"} })
+	const spanning = "MULTI => OK; INCR a => QUEUED; INCR b => QUEUED; "
+	connect(t, p.addr).play(`MULTI => OK; INCR a => QUEUED; INCR b => -CROSSSLOT ...--namespace...--split-transactions...
+		DISCARD => OK; AUTH cache x => OK
+		MULTI => OK; MSET a 1 b 2 {a}2 3 => QUEUED; INCR b => QUEUED; LPOP a => QUEUED; MGET b c a => QUEUED
+		DEL {a}2 c => QUEUED; EXEC => [OK 3 -WRONGTYPE ... [3 nil 1] 1]
+		` + spanning + `INCR x => QUEUED; EXEC => [2 4 -NOPERM ...]
+		` + spanning + `RENAME a b => -CROSSSLOT ...; EXEC => -EXECABORT ...
+		` + spanning + `PUBLISH c m => -CROSSSLOT ...; EXEC => -EXECABORT ...
+		WATCH a => OK; MULTI => OK; INCR b => -CROSSSLOT ...; EXEC => -EXECABORT ...
+		AUTH single x => OK; ` + spanning + `EXEC => -EXECABORT ...'multi'...; MGET a b => [2 4]`)
+}
+
+func testFailedSelect(t *testing.T, f fixture) {
+	c := connect(t, f.addr)
+	c.play("SET a 1 => OK; CONFIG GET databases => [databases 4]; SELECT 4 => -ERR DB index...; PING => PONG")
+	for _, request := range []string{"FLUSHDB", "GET a", "DEL a b", "SCAN 0", "EVAL return 0", "WATCH a", "FT._LIST"} {
+		c.play(request + " => -ERR no database is selected...cluster-databases...")
+	}
+	c.play(`SELECT 0 => OK; MULTI => OK; SELECT 4 => -ERR DB index...; DEL a => ...; EXEC => -EXECABORT ...
+		DEL a => -ERR no database...; RESET => RESET; GET a => 1; SELECT cache => -ERR ...; GET a => -ERR no database...`)
+}
+
+func testWholeKeyspace(t *testing.T, f fixture) {
+	c := connect(t, f.addr)
+	c.play("MSET a 1 b 2 c 3 => OK")
+	for _, call := range []string{"KEYS *", "SCAN 0", "DBSIZE", "FLUSHDB"} {
+		c.play("EVAL return~~redis.call(unpack(ARGV)) 0 " + call + " => -ERR ...")
+	}
+	c.play("INFO keyspace => ...keys=3,...; LASTSAVE => ...; FUNCTION STATS => [running_script nil ...")
+}
+
+func testClientList(t *testing.T, f fixture) {
+	f.onNodes(t, "ACL SETUSER lister on nopass +client|list => OK; ACL SETUSER nolist on nopass => OK")
+	worker, subscriber, c := connect(t, f.addr), connect(t, f.addr), connect(t, f.addr)
+	id := worker.do("CLIENT ID")
+	worker.play("CLIENT SETNAME w => OK; CLIENT SETINFO LIB-NAME l => OK; SELECT 2 => OK")
+	worker.send("BLPOP a 0")
+	f.awaitBlocked(t, 1)
+	subscriber.play("SUBSCRIBE x => ...")
+	c.play("AUTH nolist x => OK; CLIENT LIST => -NOPERM ...; AUTH lister x => OK; CLIENT LIST TYPE x => -ERR Unknown client type...")
+	line := "id=" + id + " addr=" + worker.LocalAddr().String() + " ... name=w ... flags=b db=2 ... cmd=blpop user=default ... lib-name=l ..."
+	poll.Until(t, "the worker is listed", func() bool { return matches(c.do("CLIENT LIST"), "..."+line) })
+	for filter, want := range map[string]string{
+		"ID 99999 " + id: line, "NAME w": line, "FLAGS b NOT-DB 0": line, "TYPE PUBSUB": "... sub=1 ...",
+		"USER lister": "... cmd=client|list ...", "USER lister SKIPME yes": "", "MAXAGE 9999": "", "TYPE replica": "",
+	} {
+		if got := c.do("CLIENT LIST " + filter); !matches(got, want) || strings.Count(got, "\n") > 1 {
+			t.Errorf("%s: got %q, want %q", filter, got, want)
+		}
+	}
+}
+
+func testSeveralProxies(t *testing.T, f fixture) {
+	other := startProxy(t, f.nodes[0].Addr())
+	other.cluster.leaveHub(f.cluster.hub.Load().addr)
+	subscribers := []testClient{connect(t, f.addr), connect(t, other.addr)}
+	for _, c := range subscribers {
+		c.play("SUBSCRIBE changes => ...")
+	}
+	script := "PUBSUB NUMSUB changes => [changes 2]"
+	var want []string
+	for i := range 120 {
+		script += fmt.Sprintf([]string{
+			";PUBLISH changes %d => 2", ";MULTI => OK; DEL a => QUEUED; PUBLISH changes %d => QUEUED; EXEC => [0 2]",
+			";EVAL return~~redis.call('publish','changes',ARGV[1]) 1 a %d => 2",
+			";EVAL return~~redis.call('publish','changes',ARGV[1]) 1 b %d => 2",
+		}[i%4], i)
+		want = append(want, fmt.Sprintf("[message changes %d]", i))
+	}
+	connect(t, f.addr).play(script)
+	for _, c := range subscribers {
+		c.expect(want...)
+	}
 }
 
 func fill(c testClient, prefix string, n int) {

@@ -1,8 +1,6 @@
 package proxy
 
 import (
-	"strings"
-
 	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/server/command"
 )
@@ -13,9 +11,15 @@ func (s *session) dispatch(args [][]byte) error {
 	if err != nil {
 		return s.rejectRequest(err)
 	}
-	switch {
-	case s.subscription != nil && !s.resp3 && (r.run == nil || r.Flags&command.AllowSubscribed == 0):
+	if s.subscription != nil && !s.resp3 && (r.run == nil || r.Flags&command.AllowSubscribed == 0) {
 		return s.forwardToSubscription(args)
+	}
+	if err = s.checkDatabase(r); err == nil && s.namespace != nil {
+		err = s.addPrefix(r, args)
+	}
+	switch {
+	case err != nil:
+		return s.rejectRequest(err)
 	case s.transaction != nil && r.class != control:
 		return s.rejectRequest(s.enqueue(r, args))
 	case r.run != nil:
@@ -25,10 +29,11 @@ func (s *session) dispatch(args [][]byte) error {
 		return r.run(s, r, args)
 	}
 	slot, several := s.slotOf(r, args)
-	o := op{args: args, slot: slot, effect: r.effect}
+	o := op{args: args, slot: slot, effect: r.effect, names: r.names}
 	if r.effect&runsScript != 0 && s.login != loginRequired {
-		s.scripts.observe(r, args)
-		o.script = s.scripts.neededBy(r, args)
+		if err := s.prepareScript(r, &o); err != nil {
+			return err
+		}
 	}
 	if r.Flags&command.Blocking != 0 {
 		o.timeout = findTimeout(r.Name, args)
@@ -54,15 +59,15 @@ func (s *session) findRoute(args [][]byte) (*route, error) {
 	case cmd == nil:
 		return nil, replyError(s.commands.UnknownCommand(args, container))
 	case !cmd.ArityOK(len(args)):
-		text := "ERR wrong number of arguments for '" + cmd.Name + "' command"
+		text := wrongArity(cmd.Name)
 		if cmd.Name != "exec" {
-			return nil, replyError(text)
+			return nil, text
 		}
 		if err := s.runRound(); err != nil {
 			return nil, err
 		}
 		s.endTransaction()
-		return nil, abortedBy(text)
+		return nil, abortedBy(string(text))
 	}
 	if s.lastRoute == nil || s.lastRoute.Command != cmd {
 		s.lastRoute = s.commands.routes[cmd]
@@ -70,7 +75,13 @@ func (s *session) findRoute(args [][]byte) (*route, error) {
 	if class := s.lastRoute.class; class == refused || class == unclassified {
 		return nil, s.refuse(notAvailable(cmd.Name, ""))
 	}
-	return s.lastRoute, nil
+	if s.namespace == nil {
+		return s.lastRoute, nil
+	}
+	if s.lastRoute.namespaced.class == refused {
+		return nil, s.refuse(notAvailable(cmd.Name, "in a namespace "))
+	}
+	return s.lastRoute.namespaced, nil
 }
 
 // refuse returns reason, unless the client has to log in first.
@@ -92,6 +103,9 @@ func (s *session) slotOf(r *route, args [][]byte) (slot int, several bool) {
 	}
 	var err error
 	if s.keys, err = r.KeysOf(s.keys[:0], args); err != nil || len(s.keys) == 0 {
+		if s.namespace != nil && r.class == byKeys { // a script can still use the namespace's keys
+			return s.namespace.slot, false
+		}
 		return anyNode, false
 	}
 	first := keys.Slot(args[s.keys[0]])
@@ -107,6 +121,12 @@ func (s *session) slotOf(r *route, args [][]byte) (slot int, several bool) {
 func (s *session) target(v *view, slot int) string {
 	switch slot {
 	case anyNode:
+		for range v.Shards {
+			if !s.cluster.isSilent(v.Shards[s.home%len(v.Shards)].Primary) {
+				break
+			}
+			s.home++
+		}
 		return v.Shards[s.home%len(v.Shards)].Primary
 	case hubNode:
 		return s.cluster.hub.Load().addr
@@ -133,19 +153,17 @@ func (s *session) forwardWhole(r *route, o op) error {
 	if err := s.execute(&o); err != nil {
 		return err
 	}
-	if r.merge != 0 {
-		if text, _ := o.link.peekError(); strings.HasPrefix(text, "CROSSSLOT ") {
-			if _, err := o.link.status(); err != nil {
-				return err
-			}
-			s.cluster.splitUntil.Store(int64(clock() + refreshInterval))
-			return s.split(r, o.args)
+	if o.effect&runsScript == 0 && s.isCrossSlot(&o, nil) {
+		if s.cluster.splitUntil.Store(int64(clock() + refreshInterval)); r.merge == 0 {
+			return errCrossSlot
 		}
+		return s.split(r, o.args)
 	}
 	return s.relay(&o)
 }
 
 func (s *session) quit(*route, [][]byte) error {
 	s.out.WriteString("+OK\r\n")
+	s.idle = true
 	return errClientGone
 }

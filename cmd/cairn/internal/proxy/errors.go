@@ -15,12 +15,15 @@ func (e replyError) Error() string { return string(e) }
 
 const (
 	errMemory    replyError = "OOM not enough memory in cairn proxy; send smaller requests, or raise --memory"
-	errCrossSlot replyError = resp.ErrCrossSlot
+	errCrossSlot replyError = resp.ErrCrossSlot + "; use a hash tag, or start cairn proxy with --namespace for this user, " +
+		"or with --split-transactions if it uses MULTI only to batch"
 	errOvertaken replyError = "TRYAGAIN The request was not executed, because its slot was unavailable or moving, " +
 		"and a later request for that slot has overtaken it"
 	errOwnersChanged  replyError = "TRYAGAIN Slots changed owner while the request ran, so it may have missed some"
 	errPrimaryChanged replyError = "ERR a primary that this client wrote to has been replaced or disconnected, " +
 		"so its writes cannot be confirmed"
+	errNoDatabase replyError = "ERR no database is selected, because the last SELECT failed; " +
+		"select another one, or check cluster-databases on the nodes"
 	errProtected replyError = "DENIED cairn proxy is running in protected mode, because the default user has no password, " +
 		"and accepts connections only from the loopback interface. Set a password for the default user on all nodes. " +
 		"On a trusted network, you can instead start the proxy with --protected-mode no."
@@ -35,6 +38,13 @@ var (
 	errStalled          = errors.New("the client holds scarce memory, and has stopped reading its replies or sending its request")
 	errClientGone       = errors.New("the client has disconnected")
 )
+
+// errFarewell means that a node has closed a link without running any of its unanswered requests.
+var errFarewell = errors.New("the node has closed the connection")
+
+func wrongArity(name string) replyError {
+	return replyError("ERR wrong number of arguments for '" + name + "' command")
+}
 
 func notAvailable(name, where string) replyError {
 	return replyError("ERR '" + name + "' is not available " + where + "through cairn proxy; connect to a node")

@@ -8,11 +8,13 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/server/wire"
+	"github.com/cairndb/cairn/tools/poll"
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
@@ -42,7 +44,7 @@ func startProxyOn(t *testing.T, l net.Listener, seed string, changes ...func(*Op
 	t.Helper()
 	o := Options{
 		Seeds: []string{seed}, RetryFor: DefaultRetryFor, MaxClients: DefaultMaxClients, Memory: DefaultMemory,
-		Logger: slog.New(slog.NewTextHandler(t.Output(), nil)),
+		SpillLimit: DefaultSpillLimit, Logger: slog.New(slog.NewTextHandler(t.Output(), nil)),
 	}
 	for _, change := range changes {
 		change(&o)
@@ -54,7 +56,7 @@ func startProxyOn(t *testing.T, l net.Listener, seed string, changes ...func(*Op
 	wg.Go(func() { p.Serve(ctx, l) })
 	t.Cleanup(func() {
 		wg.Wait()
-		if used, links := p.budget.used.Load(), p.stats.links.Load(); used != 0 || links != 0 {
+		if used, links := p.budget.used.Load()+p.spill.used.Load(), p.stats.links.Load(); used != 0 || links != 0 {
 			t.Errorf("the proxy has leaked %d bytes and %d links", used, links)
 		}
 	})
@@ -63,6 +65,16 @@ func startProxyOn(t *testing.T, l net.Listener, seed string, changes ...func(*Op
 
 // smallMemory leaves 27 MiB for buffers.
 func smallMemory(o *Options) { o.Memory = programBytes + runtimeBytes + 36<<20 }
+
+// awaitSessions also counts the sessions of departed clients.
+func (p *testProxy) awaitSessions(t *testing.T, n int) {
+	t.Helper()
+	poll.Until(t, fmt.Sprint(n, " sessions remain"), func() bool {
+		p.sessions.mu.Lock()
+		defer p.sessions.mu.Unlock()
+		return len(p.sessions.connected)+len(p.sessions.departed) == n
+	})
+}
 
 func check(t *testing.T, err error) {
 	t.Helper()
@@ -189,6 +201,8 @@ func slotOfKey(key string) int { return int(keys.Slot([]byte(key))) }
 // fakeNode owns all slots, and answers data commands from a script.
 type fakeNode struct {
 	addr     string
+	attaches atomic.Bool   // it knows CAIRN.PROXY
+	release  chan struct{} // see held
 	mu       sync.Mutex
 	replies  []string
 	requests []string
@@ -197,11 +211,14 @@ type fakeNode struct {
 // These replies make a fakeNode close the connection, or stop responding on all connections.
 const disconnect, hang = "(disconnect)", "(hang)"
 
+// held makes a fakeNode reply only once its release channel is closed.
+const held = "+held"
+
 // startFakeNode replaces SELF in the replies with the node's address. The last reply repeats.
 func startFakeNode(t *testing.T, replies ...string) *fakeNode {
 	l := listen(t)
 	t.Cleanup(func() { l.Close() })
-	n := &fakeNode{addr: l.Addr().String(), replies: replies}
+	n := &fakeNode{addr: l.Addr().String(), replies: replies, release: make(chan struct{})}
 	go func() {
 		for conn, err := l.Accept(); err == nil; conn, err = l.Accept() {
 			go n.serve(wire.NewConn(conn))
@@ -217,6 +234,9 @@ func (n *fakeNode) serve(c *wire.Conn) {
 		case disconnect:
 			closeGracefully(c.Conn)
 		case hang:
+		case held:
+			<-n.release
+			fallthrough
 		default:
 			_, _ = c.Write([]byte(strings.ReplaceAll(reply, "SELF", n.addr) + "\r\n"))
 		}
@@ -229,6 +249,10 @@ func (n *fakeNode) answer(request string) string {
 	reply := n.replies[min(len(n.requests), len(n.replies)-1)]
 	switch _, port, _ := net.SplitHostPort(n.addr); {
 	case reply == hang && len(n.requests) >= len(n.replies):
+	case strings.HasPrefix(request, "CAIRN.PROXY") && n.attaches.Load():
+		return "+OPEN process"
+	case strings.HasPrefix(request, "CAIRN.PROXY"):
+		return "-ERR unknown command"
 	case request == "HELLO" || request == "READWRITE" || request == "UNWATCH" || request == "CLUSTER INFO":
 		return "+OK"
 	case request == "CLUSTER SLOTS":

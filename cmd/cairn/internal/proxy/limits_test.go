@@ -3,7 +3,6 @@ package proxy
 import (
 	"fmt"
 	"net"
-	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -43,15 +42,39 @@ func testMemory(t *testing.T, f fixture) {
 	poll.Until(t, "idle clients hold little memory", func() bool { return f.budget.used.Load() < 2<<20 })
 }
 
-// testLongPipeline sends more than the sockets can buffer before it reads a reply.
+// testLongPipeline sends more than the sockets and the proxy's memory can hold before it reads.
 func testLongPipeline(t *testing.T, f fixture) {
-	c, text := connect(t, startProxy(t, f.nodes[0].Addr()).addr), strings.Repeat("x", 20_000)
-	const requests = 1500
-	for range requests {
-		c.Send("ECHO", text)
+	c, text := connect(t, f.addr), strings.Repeat("x", 20_000)
+	const requests = 3000
+	for i := range requests {
+		c.Send("ECHO", strconv.Itoa(i)+text)
 	}
 	check(t, c.Flush())
-	c.expect(slices.Repeat([]string{text}, requests)...)
+	for i := 0; i < requests && !t.Failed(); i++ {
+		c.expect(strconv.Itoa(i) + text)
+	}
+}
+
+// testConcurrentRequests needs about three times the proxy's memory for each kind of request.
+func testConcurrentRequests(t *testing.T, f fixture) {
+	const size, values, clients = 100_000, 40, 20
+	text, setup := strings.Repeat("v", size), connect(t, f.addr)
+	get := []string{"MGET"}
+	for i := range values {
+		get = append(get, fmt.Sprint("k", i))
+		setup.play("SET " + get[i+1] + " " + text + " => OK")
+	}
+	var wg sync.WaitGroup
+	for range clients {
+		c := connect(t, f.addr)
+		wg.Go(func() {
+			if v, err := c.Must(get...); err != nil || len(v.Elems) != values || v.Elems[values-1].Text != text {
+				t.Errorf("MGET returned %d values: %v", len(v.Elems), err)
+			}
+			c.play("MULTI => OK;" + strings.Repeat("ECHO "+text+" => QUEUED;", values) + "DISCARD => OK")
+		})
+	}
+	wg.Wait()
 }
 
 func testStalls(t *testing.T, f fixture) {
@@ -102,6 +125,29 @@ func testBatches(t *testing.T, f fixture) {
 					c.play("GET own => " + own + "; GET " + key + " => " + n)
 				}
 				if time.Now().After(deadline) {
+					t.Error("too few requests were batched")
+				}
+			}
+		})
+	}
+	wg.Wait()
+}
+
+// testMixedBatches includes large replies with and without a later write in their slot.
+func testMixedBatches(t *testing.T, f fixture) {
+	large := strings.Repeat("v", 3*maxShareReplies)
+	deadline := time.Now().Add(time.Minute)
+	var wg sync.WaitGroup
+	for id := range 16 {
+		c, key := connect(t, f.addr), fmt.Sprint("{a}", id)
+		c.play("MSET " + key + " 0 a " + large + " => OK")
+		wg.Go(func() {
+			for i := 1; (i < 100 || f.stats.batched.Load() < 1000) && !t.Failed(); i++ {
+				step := fmt.Sprintf("GET %s => %d; INCR %[1]s => %[3]d; GET %[1]s => %[3]d", key, i-1, i)
+				if (i+id)%20 == 0 {
+					step = "GET a => " + large + ";" + step + "; GET a => " + large
+				}
+				if c.play(step); time.Now().After(deadline) {
 					t.Error("too few requests were batched")
 				}
 			}

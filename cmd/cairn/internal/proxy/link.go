@@ -4,12 +4,12 @@ import (
 	"bufio"
 	"bytes"
 	"context"
-	"errors"
 	"io"
 	"net"
 	"slices"
+	"strings"
 	"sync"
-	"syscall"
+	"sync/atomic"
 	"time"
 )
 
@@ -33,12 +33,19 @@ type link struct {
 	in     *bufio.Reader
 	detach func() bool
 
-	opened, used, checked time.Duration // clock values
-	sending               sync.WaitGroup
-	loggedIn              bool
-	scripts               []uint32 // the IDs of those that load has sent
-	halfClosed            bool
-	closed                bool
+	// process identifies the node's process. It is empty for an older node, which lacks CAIRN.PROXY.
+	process string
+	tenant  tenant // the last one, if the link has been in the pool
+
+	opened, used, checked, greeted, loginAt time.Duration // clock values
+	sending                                 sync.WaitGroup
+	uploading, halfClosed                   atomic.Bool
+	// interchangeable is set if another node could answer the link's current request.
+	interchangeable atomic.Bool
+	loggedIn        bool
+	scripts         []uint32 // the IDs of those that load has sent
+	farewell        bool     // see errFarewell
+	closed          bool
 
 	// unverified is why verifyLink could not identify the node. Such a link is never kept once it
 	// is logged in.
@@ -46,6 +53,8 @@ type link struct {
 
 	writes writeState
 }
+
+func (l *link) isAttached() bool { return l.process != "" }
 
 var requestWriters = sync.Pool{New: func() any { return bufio.NewWriterSize(nil, 16<<10) }}
 
@@ -62,7 +71,11 @@ func (l *link) send(requests ...[][]byte) {
 		return
 	}
 	kept := slices.Clone(requests)
-	l.sending.Go(func() { l.write(kept) })
+	l.uploading.Store(true)
+	l.sending.Go(func() {
+		l.write(kept)
+		l.uploading.Store(false)
+	})
 }
 
 func (l *link) write(requests [][][]byte) {
@@ -88,7 +101,19 @@ func (l *link) endWrite(w *bufio.Writer) {
 }
 
 // peekError waits for the next reply. If that is an error, it returns the start of its text.
-func (l *link) peekError() (string, error) {
+func (l *link) peekError() (text string, err error) {
+	if !l.farewell {
+		text, err = l.peekElement()
+		l.farewell = l.isAttached() && strings.HasPrefix(text, "CLOSING ")
+	}
+	if l.farewell {
+		return "", errFarewell
+	}
+	return text, err
+}
+
+// peekElement is like peekError for a value inside a reply.
+func (l *link) peekElement() (string, error) {
 	if l.closed {
 		return "", net.ErrClosed
 	}
@@ -121,27 +146,21 @@ func (l *link) succeeds(args [][]byte) bool {
 }
 
 func (l *link) isUsable(now time.Duration) bool {
-	if l.halfClosed || l.checked != 0 && now-l.checked < checkInterval {
-		return !l.halfClosed
+	if l.halfClosed.Load() || l.farewell {
+		return false
 	}
-	l.checked = now
-	return l.isQuiet()
-}
-
-// isQuiet reports whether an idle link is open and has nothing to read.
-func (l *link) isQuiet() bool {
-	conn, ok := socketOf(l.conn).(syscall.Conn)
-	if !ok {
+	if l.checked != 0 && now-l.checked < checkInterval {
 		return true
 	}
-	quiet := false
-	if raw, err := conn.SyscallConn(); err == nil {
-		_ = raw.Control(func(fd uintptr) {
-			_, _, err := syscall.Recvfrom(int(fd), make([]byte, 1), syscall.MSG_PEEK)
-			quiet = errors.Is(err, syscall.EAGAIN)
-		})
+	l.checked = now
+	return isQuiet(l.conn)
+}
+
+// use records which kind of request a link is about to carry.
+func (l *link) use(slot int, e effect) {
+	if is := slot == anyNode && e&once == 0; is != l.interchangeable.Load() {
+		l.interchangeable.Store(is)
 	}
-	return quiet
 }
 
 // abort interrupts all I/O. Any goroutine may call it.
@@ -161,19 +180,32 @@ func (s *session) linkTo(addr string, now time.Duration) (*link, error) {
 		break
 	}
 	s.dropClosedLinks()
-	l, err := s.dial(addr)
+	l, err := s.acquire(addr)
 	if err == nil {
-		l.used, l.checked = now, now
+		l.used = now
 		s.links = append(s.links, l)
+		s.inheritWrites(l)
 	}
 	return l, err
 }
 
+// responsiveLink is like linkTo, but returns nil instead of waiting for a silent node.
+func (s *session) responsiveLink(addr string, now time.Duration) *link {
+	if i := slices.IndexFunc(s.links, func(l *link) bool { return l.addr == addr }); i >= 0 {
+		if s.links[i].node.silentSince.Load() != 0 {
+			return nil
+		}
+	} else if s.cluster.isSilent(addr) {
+		return nil
+	}
+	l, _ := s.linkTo(addr, now)
+	return l
+}
+
 // dropClosedLinks keeps a long session from accumulating links to nodes that have left.
 func (s *session) dropClosedLinks() {
-	members := s.cluster.view.Load().members()
 	for _, l := range slices.Clone(s.links) {
-		if !slices.Contains(members, l.addr) && clock()-l.used > time.Minute && !l.isQuiet() {
+		if clock()-l.used > time.Minute && !slices.Contains(s.cluster.view.Load().members(), l.addr) && !isQuiet(l.conn) {
 			s.drop(l)
 		}
 	}
@@ -181,8 +213,8 @@ func (s *session) dropClosedLinks() {
 
 // dial opens a link that has the client's user and settings.
 func (s *session) dial(addr string) (*link, error) {
-	if s.denied != nil {
-		return nil, s.denied
+	if err := s.cluster.checkHung(addr); err != nil {
+		return nil, err
 	}
 	size := connBytes(linkBytes, s.o.Access.TLS)
 	if !s.budget.take(size, s.budget.limit) {
@@ -195,6 +227,7 @@ func (s *session) dial(addr string) (*link, error) {
 		s.budget.give(size)
 		return nil, err
 	}
+	resetOnClose(conn.Conn)
 	l := &link{addr: addr, conn: conn.Conn, in: bufio.NewReaderSize(conn.Conn, linkBuffer), opened: clock()}
 	l.detach = context.AfterFunc(s.ctx, l.abort)
 	s.cluster.register(l)
@@ -210,20 +243,27 @@ func (s *session) drop(l *link) {
 	if l.closed {
 		return
 	}
-	l.closed = true
 	l.detach()
+	s.closeLink(l)
+	s.releaseWrites(l)
+	s.links = slices.DeleteFunc(s.links, func(other *link) bool { return other == l })
+}
+
+func (p *Proxy) closeLink(l *link) {
+	l.closed = true
 	l.abort()
 	l.sending.Wait()
-	s.orphan(l.writes)
-	s.links = slices.DeleteFunc(s.links, func(other *link) bool { return other == l })
-	s.cluster.unregister(l)
-	s.budget.give(connBytes(linkBytes, s.o.Access.TLS))
+	p.cluster.unregister(l)
+	p.budget.give(connBytes(linkBytes, p.o.Access.TLS))
 }
 
 // buffer reads the next reply into memory, which is charged until the request or round ends.
 func (s *session) buffer(l *link) (value, error) {
 	s.spool = spool{account: &s.scratch}
-	err := copyValues(&s.spool, l.in, 1)
+	_, err := l.peekError()
+	if err == nil {
+		err = copyValues(&s.spool, l.in, 1)
+	}
 	v := s.spool.buf
 	s.spool.buf = nil
 	if err != nil {

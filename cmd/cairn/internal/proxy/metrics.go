@@ -13,7 +13,7 @@ import (
 
 // stats holds the values of the metrics, which describe them.
 type stats struct {
-	clients, links                                                 atomic.Int64
+	clients, links, idleLinks, reusedLinks                         atomic.Int64
 	connections, rejectedClients, droppedClients, failedHandshakes atomic.Int64
 	requests, batched, redirections, retries                       atomic.Int64
 	unavailable, overtaken, crossSlot, outOfMemory                 atomic.Int64
@@ -47,6 +47,8 @@ func (p *Proxy) Metrics() http.Handler {
 	gauge("clients", "Connected clients.", s.clients.Load)
 	gauge("max_clients", "The value of --max-clients.", func() int64 { return int64(p.o.MaxClients) })
 	gauge("node_connections", "Connections to nodes on behalf of clients.", s.links.Load)
+	gauge("idle_node_connections", "The node connections that are kept for later clients.", s.idleLinks.Load)
+	gauge("spill_bytes", "Size of the temporary files of long pipelines.", p.spill.used.Load)
 	gauge("buffer_bytes", "Memory of connections, requests and buffered replies.", p.budget.used.Load)
 	gauge("max_buffer_bytes", "The part of --memory that buffers may use.", func() int64 { return p.budget.limit })
 	gauge("shards", "Shards that own slots.", func() int64 { return int64(len(p.cluster.view.Load().Shards)) })
@@ -57,6 +59,7 @@ func (p *Proxy) Metrics() http.Handler {
 	counter("rejected_connections", "Clients rejected by a limit or by protected mode.", &s.rejectedClients)
 	counter("dropped_connections", "Clients disconnected for a reason that the log shows.", &s.droppedClients)
 	counter("failed_handshakes", "Client connections that did not complete the TLS handshake.", &s.failedHandshakes)
+	counter("reused_node_connections", "Node connections taken over from earlier clients.", &s.reusedLinks)
 	counter("requests", "Requests from clients.", &s.requests)
 	counter("batched_requests", "Requests sent to a node together with those of other clients.", &s.batched)
 	counter("redirections", "Redirections followed.", &s.redirections)

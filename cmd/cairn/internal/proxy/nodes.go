@@ -3,7 +3,6 @@ package proxy
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -22,13 +21,15 @@ type node struct {
 	addr string
 	// silentSince and demotedAt are clock values, or 0.
 	silentSince, demotedAt atomic.Int64
+	hung                   atomic.Bool // the last check failed, and not at once
 	checking               atomic.Bool
+	ticket                 atomic.Pointer[string] // makes the node accept a client's address
+	outage                 outage
 	batches                openBatches
 
 	// These are guarded by cluster.mu.
 	links   map[*link]struct{}
 	callers int
-	watched bool // watchNodes has contacted it
 
 	turn         chan struct{} // guards the following fields
 	control      *wire.Conn
@@ -64,10 +65,16 @@ func (c *cluster) unregister(l *link) {
 	c.stats.links.Add(-1)
 }
 
-func (c *cluster) isSilent(addr string) bool {
+// findNode returns nil if addr has not been contacted.
+func (c *cluster) findNode(addr string) *node {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.nodes[addr] != nil && c.nodes[addr].silentSince.Load() != 0
+	return c.nodes[addr]
+}
+
+func (c *cluster) isSilent(addr string) bool {
+	n := c.findNode(addr)
+	return n != nil && n.silentSince.Load() != 0
 }
 
 func (c *cluster) noteDemotions(old, v *view) {
@@ -103,7 +110,7 @@ func (c *cluster) controlWith(ctx context.Context, access wire.Access, addr stri
 	case n.turn <- struct{}{}:
 		defer func() { <-n.turn }()
 	case <-time.After(controlTimeout):
-		return fmt.Errorf("%s does not respond", addr)
+		return errNoResponse(addr)
 	}
 	began := clock()
 	ctx, cancel := context.WithTimeout(ctx, controlTimeout)
@@ -112,10 +119,11 @@ func (c *cluster) controlWith(ctx context.Context, access wire.Access, addr stri
 	if errors.Is(ctx.Err(), context.Canceled) {
 		return ctx.Err()
 	}
+	n.hung.Store(!responded && clock()-began > controlTimeout/4)
 	if responded && !isOutsider(err) {
 		n.silentSince.Store(0)
 	} else if n.silentSince.CompareAndSwap(0, int64(began)); ctx.Err() != nil {
-		err = fmt.Errorf("%s does not respond", addr)
+		err = errNoResponse(addr)
 	}
 	if isOutsider(err) {
 		c.exclude(n, err)
@@ -139,6 +147,9 @@ func (n *node) call(ctx context.Context, access wire.Access, fn func(*wire.Conn)
 		if err == nil {
 			err = access.Pin.Check(n.control)
 		}
+		if err == nil {
+			err = n.readTicket()
+		}
 	}
 	if err == nil {
 		err = fn(n.control)
@@ -150,6 +161,15 @@ func (n *node) call(ctx context.Context, access wire.Access, fn func(*wire.Conn)
 		return n.call(ctx, access, fn)
 	}
 	return responded || err == nil, err
+}
+
+// readTicket gets none from an older node, or if the proxy's account lacks the permission.
+func (n *node) readTicket() error {
+	v, err := n.control.Do("CAIRN.PROXY", "TICKET")
+	if n.ticket.Store(nil); err == nil && v.Kind == '$' {
+		n.ticket.Store(&v.Text)
+	}
+	return err
 }
 
 // login repeats a failed login rarely, because the node would also throttle the clients' logins.
@@ -180,8 +200,8 @@ func (c *cluster) readTopology(ctx context.Context, addr string) (t wire.Topolog
 	return t, err
 }
 
-// watchNodes checks the nodes that are in use or silent, and forgets those that have left. It also
-// connects to each new member, so that links can still be verified after a change of password.
+// watchNodes checks the nodes, and forgets those that have left. It includes unused members, so that
+// the start of an outage is known, and links can still be verified after a change of password.
 func (c *cluster) watchNodes(ctx context.Context) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -199,8 +219,7 @@ func (c *cluster) watchNodes(ctx context.Context) {
 				continue
 			}
 			c.abandonIfHung(n, slices.Contains(primaries, addr))
-			if (!n.watched || len(n.links) > 0 || n.silentSince.Load() != 0) && n.checking.CompareAndSwap(false, true) {
-				n.watched = true
+			if n.checking.CompareAndSwap(false, true) {
 				wg.Go(func() {
 					c.ping(ctx, addr)
 					n.checking.Store(false)
@@ -219,18 +238,19 @@ func (c *cluster) ping(ctx context.Context, addr string) {
 	})
 }
 
-// abandonIfHung closes the links to a silent node. A primary gets more time, because its requests
+// abandonIfHung closes the links to a silent node. A primary gets more time for the requests that
 // have nowhere else to go. The caller must hold c.mu.
 func (c *cluster) abandonIfHung(n *node, primary bool) {
-	limit := controlTimeout
-	if primary {
-		limit = max(limit, c.o.RetryFor)
+	since := time.Duration(n.silentSince.Load())
+	if since == 0 || clock()-since < controlTimeout {
+		return
 	}
-	if since := time.Duration(n.silentSince.Load()); since != 0 && clock()-since >= limit {
-		for l := range n.links {
-			if clock()-l.opened >= controlTimeout { // otherwise the node may just have returned
-				l.abort()
-			}
+	expired := !primary || clock()-since >= c.o.RetryFor
+	alternatives := len(c.view.Load().Shards) > 1
+	for l := range n.links {
+		// A new link can mean that the node has just returned.
+		if clock()-l.opened >= controlTimeout && (expired || alternatives && l.interchangeable.Load()) {
+			l.abort()
 		}
 	}
 }

@@ -1,8 +1,12 @@
 package proxy
 
 import (
+	"bufio"
+	"bytes"
 	"errors"
 	"fmt"
+
+	"github.com/cairndb/cairn/engine/keys"
 )
 
 // effect describes a request as far as it matters for repeating it.
@@ -19,6 +23,8 @@ const (
 	coordinates
 	// brief marks a request that may join a batch.
 	brief
+	// continues marks a later step of a request that has started, which a half-close must not stop.
+	continues
 )
 
 type opState uint8
@@ -37,6 +43,7 @@ type op struct {
 	timeout *timeout      // of a blocking command
 	script  *script       // that EVALSHA needs, if it is known
 	split   *splitRequest // of which the op is a part
+	names   keyNames      // set if the reply names keys of a namespace
 	// expired is set if an earlier op of the round has already waited for Options.RetryFor.
 	expired bool
 
@@ -51,9 +58,19 @@ type op struct {
 
 // accept records that the node has executed the op.
 func (o *op) accept() {
+	if o.slot == anyNode {
+		o.link.interchangeable.Store(false)
+	} else if total := &o.link.node.outage.total; o.slot < keys.Slots && total.Load() {
+		total.Store(false)
+	}
 	if o.effect&writes != 0 {
 		o.link.writes.add(o.link.used)
 	}
+}
+
+// mayHaveRun reports whether an op must not be sent again after its reply could not be read.
+func (o *op) mayHaveRun(cause error) bool {
+	return o.effect&once != 0 && !errors.Is(cause, errFarewell)
 }
 
 // lost returns the error for a write whose reply could not be read. It does not wrap the cause,
@@ -64,11 +81,14 @@ func (o *op) lost(cause error) error {
 
 // relay writes an executed op's reply to the client.
 func (s *session) relay(o *op) error {
-	if o.state == done {
-		_, err := s.out.Write(o.reply)
-		return err
+	switch {
+	case o.state != done:
+		return s.copyReply(o.link.in, o.names)
+	case o.names != nil:
+		return s.copyReply(bufio.NewReader(bytes.NewReader(o.reply)), o.names)
 	}
-	return copyValues(s.out, o.link.in, 1)
+	_, err := s.out.Write(o.reply)
+	return err
 }
 
 // take buffers an executed op's reply.

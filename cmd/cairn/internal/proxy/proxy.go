@@ -7,8 +7,10 @@
 //   - A request that may write is sent again only if a node has rejected it without executing it. If
 //     its outcome is unknown, the session ends (retry.go).
 //   - A request is not sent again after a later write for its slot may have executed (round.go).
+//   - No write starts after its client has given up (departure.go).
 //   - Replies are streamed. Everything that has to be buffered is charged to a budget (budget.go).
-//   - A link carries another session's requests only if both have the same settings (batch.go).
+//   - A link carries another session's requests only if both have the same settings (batch.go),
+//     or after the node has reset it (pool.go).
 //   - A link carries requests only to the cluster that the proxy first saw (membership.go).
 //
 // A function that returns an error ends the session, unless the error is a replyError.
@@ -25,8 +27,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/cairndb/cairn/cmd/cairn/internal/remote"
 	"github.com/cairndb/cairn/engine/wake"
-	"github.com/cairndb/cairn/server/resp"
 	"github.com/cairndb/cairn/server/wire"
 )
 
@@ -35,6 +37,7 @@ const (
 	DefaultRetryFor   = 20 * time.Second
 	DefaultMaxClients = 2000
 	DefaultMemory     = 256 << 20
+	DefaultSpillLimit = 1 << 30
 	MinMemory         = 64 << 20
 )
 
@@ -58,6 +61,12 @@ type Options struct {
 	MaxClients int
 	// Memory is the limit for the whole process in bytes, at least MinMemory. See also HeapLimit.
 	Memory int64
+	// SpillLimit is the space in bytes for the temporary files of long pipelines.
+	SpillLimit int64
+	// Namespaces maps users to the prefixes of their keys.
+	Namespaces map[string]remote.Namespace
+	// SplitTransactions lists the users whose transactions may run as one per slot.
+	SplitTransactions []string
 	// Unprotected admits remote clients even if the default user has no password.
 	Unprotected bool
 	// NoBatching sends each request on its own client's link; see batch.go.
@@ -69,12 +78,16 @@ type Options struct {
 
 // Proxy serves the clients of one cluster.
 type Proxy struct {
-	o        Options
-	commands *commands
-	cluster  *cluster
-	budget   budget
-	scripts  scriptCache
-	stats    stats
+	o          Options
+	commands   *commands
+	cluster    *cluster
+	budget     budget
+	spill      spillSpace
+	pool       pool
+	sessions   registry
+	namespaces map[string]*namespace // by user
+	scripts    scriptCache
+	stats      stats
 }
 
 // New reads the topology from a seed. The caller must call Serve or Close.
@@ -85,7 +98,13 @@ func New(ctx context.Context, o Options) (*Proxy, error) {
 	if o.Access.Rotates() {
 		p.o.Access.Source = newPasswordCache(o.Access.Source)
 	}
-	p.budget.limit = bufferLimit(o.Memory)
+	p.budget.limit, p.budget.turn, p.budget.evict = bufferLimit(o.Memory), make(chan struct{}, 1), p.sessions.evict
+	p.spill.limit, p.spill.logger = o.SpillLimit, o.Logger
+	p.pool.idle, p.sessions.connected = map[string][]*link{}, map[int64]*session{}
+	p.namespaces = map[string]*namespace{}
+	for user, prefix := range o.Namespaces {
+		p.namespaces[user] = newNamespace(prefix)
+	}
 	p.cluster = newCluster(&p.o, &p.stats)
 	if err := p.cluster.refresh(ctx, ""); err != nil {
 		p.Close()
@@ -95,7 +114,10 @@ func New(ctx context.Context, o Options) (*Proxy, error) {
 }
 
 // Close releases a proxy that is not serving.
-func (p *Proxy) Close() { p.cluster.close() }
+func (p *Proxy) Close() {
+	p.closeIdle(0)
+	p.cluster.close()
+}
 
 // Serve accepts clients until ctx is done. It then lets running requests finish, and closes l and
 // the proxy.
@@ -105,6 +127,7 @@ func (p *Proxy) Serve(ctx context.Context, l net.Listener) {
 	running, abort := context.WithCancel(context.WithoutCancel(ctx))
 	var background, sessions sync.WaitGroup
 	background.Go(func() { p.cluster.run(running) })
+	background.Go(func() { p.expireLinks(running) })
 	if passwords, ok := p.o.Access.Source.(*passwordCache); ok {
 		go passwords.run(running) // not awaited, because a read from a stalled mount cannot be canceled
 	}
@@ -148,23 +171,6 @@ func (p *Proxy) accept(ctx context.Context, l net.Listener) net.Conn {
 			return conn
 		}
 	}
-}
-
-func (p *Proxy) admit(running, draining context.Context, conn net.Conn) (*session, error) {
-	if p.stats.clients.Load() >= int64(p.o.MaxClients) {
-		return nil, replyError(resp.ErrMaxClients)
-	}
-	if !p.budget.take(connBytes(sessionBytes, p.o.TLS), p.budget.forAdmission()) {
-		return nil, errMemory
-	}
-	p.stats.clients.Add(1)
-	return newSession(running, draining, p, conn), nil
-}
-
-// release undoes admit.
-func (p *Proxy) release() {
-	p.budget.give(connBytes(sessionBytes, p.o.TLS))
-	p.stats.clients.Add(-1)
 }
 
 func reject(conn net.Conn, reason error) {

@@ -44,6 +44,8 @@ func (s *session) isRejection(o *op, text string) bool {
 	switch errorCode(text) {
 	case "MOVED", "ASK":
 		return true
+	case scriptErrorCode:
+		return o.effect&runsScript != 0 && o.link.isAttached()
 	case "READONLY":
 		return s.cluster.view.Load().Cluster
 	case "TRYAGAIN", "CLUSTERDOWN", "LOADING":
@@ -53,10 +55,19 @@ func (s *session) isRejection(o *op, text string) bool {
 }
 
 // backoff paces the attempts of one request.
-type backoff struct{ since, delay time.Duration }
+type backoff struct {
+	effect       effect
+	since, delay time.Duration
+}
 
-// pause waits before the next attempt, or returns the request's error. It gives up if the client
-// has left, which may since have sent newer writes on another connection.
+// backdate makes the wait count from an earlier clock value, unless that is 0.
+func (b *backoff) backdate(since time.Duration) {
+	if since != 0 && (b.since == 0 || since < b.since) {
+		b.since = since
+	}
+}
+
+// pause waits before the next attempt, or returns the request's error.
 func (s *session) pause(b *backoff, failure error) error {
 	if b.since == 0 {
 		b.since = clock()
@@ -73,21 +84,19 @@ func (s *session) pause(b *backoff, failure error) error {
 	}
 	s.stats.retries.Add(1)
 	b.delay = min(max(2*b.delay, minBackoff), maxBackoff)
-	if s.out.Flush() != nil || wake.Sleep(s.client.gone, b.delay) != nil {
+	if s.out.Flush() != nil || wake.Sleep(s.ctx, b.delay) != nil {
 		return errClientGone
 	}
-	return nil
+	return s.confirmRetry(b.effect)
 }
 
 // retry calls attempt, with o.link set to a candidate for o.slot, for as long as it returns a
 // retryError. All links must be idle.
 func (s *session) retry(o *op, attempt func() error) error {
-	var b backoff
+	b := backoff{effect: o.effect}
 	to := wire.Hop{Addr: s.target(s.cluster.view.Load(), o.slot)}
 	if o.expired {
 		b.since = clock() - s.o.RetryFor
-	} else if o.link != nil && o.link.closed { // the time spent waiting for a hung node counts
-		b.since = time.Duration(o.link.node.silentSince.Load())
 	}
 	for hops := 0; ; {
 		began := clock()
@@ -102,18 +111,30 @@ func (s *session) retry(o *op, attempt func() error) error {
 		next, redirected := redirection(failure.rejection, to.Addr)
 		s.noteFailure(o.slot, to.Addr, failure, next)
 		if o.timeout != nil && clock()-began > s.o.RetryFor/2 && o.state == sent {
-			b, hops = backoff{}, 0 // the command was blocked, so this is a new outage
+			b, hops = backoff{effect: o.effect}, 0 // the command was blocked, so this is a new outage
 		}
 		if hops++; redirected && hops <= maxHops {
 			s.stats.redirections.Add(1)
 			to = next
 			continue
 		}
+		if since := s.cluster.outageStart(to.Addr, failure); !s.hasAlternative(o.slot, to.Addr, failure) {
+			b.backdate(since)
+		}
 		if err := s.pause(&b, failure); err != nil {
 			return err
 		}
 		to, hops = wire.Hop{Addr: s.target(s.cluster.view.Load(), o.slot)}, 0
 	}
+}
+
+// hasAlternative reports whether a request without keys can go to a better node than addr.
+func (s *session) hasAlternative(slot int, addr string, failure retryError) bool {
+	if slot < keys.Slots || errorCode(failure.rejection) == "CLUSTERDOWN" {
+		return false
+	}
+	next := s.target(s.cluster.view.Load(), slot)
+	return next != addr && !s.cluster.isSilent(next)
 }
 
 // aim prepares an attempt. It opens a new link to a silent node, because a write to an old one
@@ -134,7 +155,9 @@ func (s *session) aim(o *op, to wire.Hop) error {
 	if err != nil && !isReplyError(err) {
 		return retryError{cause: err}
 	}
-	o.link, o.ask = l, to.Ask
+	if o.link, o.ask = l, to.Ask; err == nil {
+		l.use(o.slot, o.effect)
+	}
 	return err
 }
 
@@ -151,7 +174,10 @@ func (s *session) noteFailure(slot int, addr string, failure retryError, next wi
 		s.cluster.unsettle(slot, settleTime)
 	case slot == anyNode:
 		s.home++
-	case failure.cause != nil && h.addr == addr:
+	case h.addr != addr:
+	case failure.rejection == resp.ErrNodeStopping:
+		s.cluster.leaveHub(addr)
+	case failure.cause != nil:
 		if s.cluster.ping(s.ctx, addr); s.cluster.isSilent(addr) {
 			s.cluster.replaceHub(h)
 		}
@@ -174,8 +200,16 @@ func (s *session) attempt(o *op) error {
 	if err := s.sendAsking(o); err != nil {
 		return err
 	}
+	if o.effect&(once|continues) == once {
+		if err := s.confirmClient(); err != nil {
+			return err
+		}
+	}
 	if o.timeout == nil {
-		o.link.send(o.args)
+		if o.link.send(o.args); o.effect&once != 0 {
+			s.unanswered.add(o.link, nil)
+			defer s.unanswered.clear()
+		}
 	} else {
 		o.link.send(o.timeout.apply(o.args))
 		s.awaitBlocked(o.link)
@@ -206,15 +240,15 @@ func (s *session) receive(o *op) error {
 	switch {
 	case err != nil:
 		s.drop(o.link)
-		if o.link.halfClosed {
+		if o.link.halfClosed.Load() {
 			return errClientGone
 		}
-		if o.effect&once != 0 {
+		if o.mayHaveRun(err) {
 			return o.lost(err)
 		}
 		return retryError{cause: err}
 	case s.isRejection(o, text):
-		if _, err := o.link.status(); err != nil || errorCode(text) == "READONLY" { // the node may close it
+		if _, err := o.link.status(); err != nil || errorCode(text) == "READONLY" && !o.link.isAttached() { // the node may close it
 			s.drop(o.link)
 		}
 		o.rejection = text

@@ -1,11 +1,13 @@
 package proxy
 
 import (
+	"math"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/cairndb/cairn/tools/poll"
+	"github.com/cairndb/cairn/tools/testnode"
 )
 
 // TestRetries checks exactly which requests reach a node after each kind of failure.
@@ -61,8 +63,8 @@ func TestRetries(t *testing.T) {
 			"INCR a => 1; WAIT 1 0 => 1; WAITAOF 1 1 0 => -ERR a primary...; WAIT 1 0 => 1",
 			":1;:1;" + disconnect + ";:1", "INCR a; WAIT 1 0; WAITAOF 1 1 0; WAIT 1 0"},
 		"an uncertain SELECT": {
-			"MULTI => OK; SELECT 1 => QUEUED; EXEC => -NOREPLICAS x; DEL a => " + closed, "+OK;+QUEUED;-NOREPLICAS x",
-			"MULTI; SELECT 1; EXEC"},
+			"MULTI => OK; SELECT 1 => QUEUED; EXEC => -NOREPLICAS x; DEL a => " + closed, "+OK;+OK;+OK;+QUEUED;-NOREPLICAS x",
+			"SELECT 1; SELECT 0; MULTI; SELECT 1; EXEC"},
 		"the remaining timeout": {
 			"BLPOP a 1000 => nil", down + ";*-1", "BLPOP a 1000; BLPOP a 9..."},
 		"XREAD resumes after the same entry": {
@@ -75,6 +77,40 @@ func TestRetries(t *testing.T) {
 			c := connect(t, startProxy(t, n.addr).addr)
 			defer c.Close()
 			if c.play(test.client); !matches(n.received(), test.node) {
+				t.Errorf("the node received %q, want %q", n.received(), test.node)
+			}
+		})
+	}
+}
+
+// TestRetriesOnAttachedLinks covers the replies that only a node with CAIRN.PROXY sends.
+func TestRetriesOnAttachedLinks(t *testing.T) {
+	t.Parallel()
+	const farewell, down = "-CLOSING x", "-CLUSTERDOWN x"
+	const split = "MULTI => OK; INCR a => QUEUED; INCR b => QUEUED; EXEC => "
+	const both, first = "MULTI; INCR a; EXEC; MULTI; INCR b; EXEC", "+OK;+QUEUED;*1\r\n:1;"
+	for name, test := range map[string]struct{ client, replies, node string }{
+		"a write":           {"INCR a => 1; INCR b => 2", ":1;" + farewell + ";" + farewell + ";:2", "INCR a; INCR b; INCR b; INCR b"},
+		"a subscription":    {"SUBSCRIBE x => [subscribe x 1]", farewell + ";*3\r\n$9\r\nsubscribe\r\n+x\r\n:1", "SUBSCRIBE x; SUBSCRIBE x"},
+		"a blocking pop":    {"BLPOP a 0 => nil", farewell + ";*-1", "BLPOP a 0; BLPOP a 0"},
+		"a lost write":      {"INCR a => " + closed, disconnect, "INCR a"},
+		"a rejected script": {"EVAL s 1 a => 1", down + ";" + down + ";:1", "EVAL s 1 a; EVAL s 1 a; EVAL s 1 a"},
+		"a script's error":  {"EVAL s 1 a => " + farewell, "-SCRIPTERROR CLOSING x", "EVAL s 1 a"},
+		"a transaction": {
+			"MULTI => OK; INCR a => QUEUED; EXEC => [1]", "+OK;+QUEUED;" + farewell + ";" + first, "MULTI; INCR a; EXEC; MULTI; INCR a; EXEC"},
+		"an error in a transaction": {
+			"MULTI => OK; INCR a => QUEUED; EXEC => [" + farewell + "]", "+OK;+QUEUED;*1\r\n" + farewell, "MULTI; INCR a; EXEC"},
+		"a rejected part": {split + "[1 2]", first + "+OK;+QUEUED;" + down + ";+OK;+QUEUED;*1\r\n:2", both + "; MULTI; INCR b; EXEC"},
+		"a failed part":   {split + "[1 -OOM x]", first + "+OK;-OOM x;-EXECABORT y", both},
+		"a lost part":     {split + closed, first + "+OK;+QUEUED;" + disconnect, both},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			n := startFakeNode(t, strings.Split(test.replies, ";")...)
+			n.attaches.Store(true)
+			p := startProxy(t, n.addr, func(o *Options) { o.SplitTransactions = []string{"default"} })
+			p.cluster.splitUntil.Store(math.MaxInt64)
+			if connect(t, p.addr).play(test.client); n.received() != test.node {
 				t.Errorf("the node received %q, want %q", n.received(), test.node)
 			}
 		})
@@ -107,5 +143,23 @@ func TestNoRetryForDepartedClient(t *testing.T) {
 	c.send("SET a 1")
 	poll.Until(t, "the write is retried", func() bool { return p.stats.retries.Load() > 0 })
 	c.Close()
-	poll.Until(t, "the session ends", func() bool { return p.stats.clients.Load() == 0 })
+	p.awaitSessions(t, 0)
+}
+
+func TestNoWaitAfterLongOutage(t *testing.T) {
+	testnode.Parallel(t)
+	dead := testnode.StartCairn(t)
+	short := func(o *Options) { o.RetryFor = 200 * time.Millisecond }
+	proxies := []*testProxy{startProxy(t, dead.Addr(), short), startProxy(t, startFakeNode(t, "-CLUSTERDOWN x").addr, short)}
+	dead.Kill()
+	for _, p := range proxies {
+		c := connect(t, p.addr)
+		poll.Until(t, "a request fails without a pause", func() bool {
+			before := p.stats.retries.Load()
+			return !c.play("SET a 1 => -CLUSTERDOWN ...") || p.stats.retries.Load() == before
+		})
+	}
+	check(t, dead.Start())
+	c := connect(t, proxies[0].addr)
+	poll.Until(t, "the node is used again", func() bool { return c.do("SET a 1") == "OK" })
 }

@@ -68,6 +68,11 @@ func (s *session) tryPasswords(addr string, login [][]byte, send func([][]byte) 
 
 // checkSetting runs a client's request for a setting on any node.
 func (s *session) checkSetting(args [][]byte) (v value, on *link, err error) {
+	if command.EqualFold(args[0], "auth") {
+		if l := s.resumeLogin(args); l != nil {
+			return value("+OK\r\n"), l, nil
+		}
+	}
 	send := func(args [][]byte) error {
 		o := &op{args: args, slot: anyNode}
 		if v, err = s.fetch(o); err != nil {

@@ -47,7 +47,7 @@ func (s *session) join(slot int, args [][]byte, extra int) (kept [][]byte, last 
 	}
 	size := sizeOf(args)
 	last = size > maxCopied || !s.scratch.add(size+opBytes)
-	if !s.scratch.add(extra) {
+	if extra > 0 && !s.scratch.reserve(extra) {
 		return nil, false, errMemory
 	}
 	if s.round == nil {
@@ -82,7 +82,27 @@ func (s *session) runRound() error {
 		return nil
 	}
 	s.round = nil
-	s.sendRound(r)
+	err := s.answerRound(r)
+	s.unanswered.clear()
+	for i := range r.shares {
+		r.shares[i].release()
+	}
+	if err != nil {
+		return err
+	}
+	for _, l := range s.links {
+		l.sending.Wait()
+	}
+	r.recycle()
+	s.scratch.resize(0)
+	s.usage.endTurn()
+	return nil
+}
+
+func (s *session) answerRound(r *round) error {
+	if err := s.sendRound(r); err != nil {
+		return err
+	}
 	for i := 0; i < len(r.ops); {
 		var err error
 		if o := &r.ops[i]; o.split != nil {
@@ -100,11 +120,6 @@ func (s *session) runRound() error {
 			}
 		}
 	}
-	for _, l := range s.links {
-		l.sending.Wait()
-	}
-	r.recycle()
-	s.scratch.resize(0)
 	return nil
 }
 
@@ -124,10 +139,11 @@ func (r *round) recycle() {
 
 // sendRound leaves the ops pending whose slots are unsettled or whose nodes are unreachable. It
 // uses one view and one time, so it never sends an op after leaving an earlier one for that slot.
-func (s *session) sendRound(r *round) {
+func (s *session) sendRound(r *round) error {
 	v, now := s.cluster.view.Load(), clock()
 	var unreachable []string
 	var addr string
+	var effects effect
 	var seen map[int]bool // during a reshard, each slot has only one op in flight
 	if len(r.ops) > 1 && r.ops[0].slot < keys.Slots && int64(now) < s.cluster.reshardingUntil.Load() {
 		seen = make(map[int]bool, len(r.ops))
@@ -143,25 +159,38 @@ func (s *session) sendRound(r *round) {
 		if seen != nil {
 			seen[o.slot] = true
 		}
-		l, err := s.linkTo(addr, now)
-		if err != nil || l.node.silentSince.Load() != 0 {
-			unreachable = append(unreachable, addr)
-			continue
+		sh := r.findShare(addr)
+		if sh == nil {
+			l := s.responsiveLink(addr, now)
+			if l == nil {
+				unreachable = append(unreachable, addr)
+				continue
+			}
+			sh = r.addShare(l)
 		}
-		l.load(o.script)
-		o.link, o.state = l, sent
-		sh := r.shareOf(l)
-		sh.ops = append(sh.ops, o)
+		sh.link.load(o.script)
+		o.link, o.state = sh.link, sent
+		sh.ops, sh.effects, effects = append(sh.ops, o), sh.effects|o.effect, effects|o.effect
+	}
+	if effects&once != 0 {
+		if err := s.confirmClient(); err != nil {
+			return err
+		}
 	}
 	s.sendShares(r)
+	return nil
 }
 
-func (r *round) shareOf(l *link) *share {
+func (r *round) findShare(addr string) *share {
 	for i := range r.shares {
-		if r.shares[i].link == l {
+		if r.shares[i].link.addr == addr {
 			return &r.shares[i]
 		}
 	}
+	return nil
+}
+
+func (r *round) addShare(l *link) *share {
 	n := len(r.shares)
 	r.shares = slices.Grow(r.shares, 1)[:n+1] // keeps the buffers of an earlier round
 	r.shares[n].link = l
@@ -212,6 +241,7 @@ func (s *session) collect(ops []op) {
 		}
 		s.settle(o, text, err)
 	}
+	s.unanswered.clear()
 	for i := range ops { // this needs idle links
 		if o := &ops[i]; o.rejection != "" && o.effect&runsScript != 0 && !s.confirmRejection(o) {
 			o.finishScript()
@@ -228,7 +258,7 @@ func (s *session) settle(o *op, text string, err error) {
 	case err == nil:
 		o.state = done
 		o.accept()
-	case o.effect&once != 0:
+	case o.mayHaveRun(err):
 		o.state, o.err = done, o.lost(err)
 	default:
 		o.state = pending

@@ -34,9 +34,13 @@ type route struct {
 	*command.Command
 	class class
 	// run, if set, serves a request after all earlier ones. Otherwise the request joins a round.
-	run    func(*session, *route, [][]byte) error
-	merge  merge // set if a request for several slots is split
-	effect effect
+	run          func(*session, *route, [][]byte) error
+	merge        merge // set if a request for several slots is split
+	effect       effect
+	usesDatabase bool
+
+	namespaced *route   // replaces this route in a namespace
+	names      keyNames // set only in such a route
 }
 
 // rule gives the route of some commands. A container's name stands for its unlisted subcommands.
@@ -49,8 +53,10 @@ type rule struct {
 // rules covers the commands that newRoute cannot classify from their declarations.
 func rules() []rule {
 	return []rule{
-		{anywhere, nil, `ping echo time lolwut lastsave command acl|cat acl|genpass acl|whoami client|getname
-			module|list ft.config|get function|list function|dump function|stats`},
+		{anywhere, nil, `ping echo time lolwut command acl|cat acl|genpass acl|whoami client|getname
+			module|list ft.config|get function|list function|dump`},
+		{everywhere, (*session).lastSave, "lastsave"},
+		{everywhere, (*session).functionStats, "function|stats"},
 		{anywhere, (*session).configGet, "config|get"},
 		{anywhere, (*session).searchCursor, "ft.cursor"},
 		{anywhere, (*session).unwatch, "unwatch"},
@@ -67,13 +73,15 @@ func rules() []rule {
 		{everywhere, (*session).scriptExists, "script|exists"},
 		{everywhere, (*session).firstSuccess, "script|show script|kill function|kill"},
 
-		{setting, (*session).changeSetting, "select client|setname client|setinfo client|no-touch client|no-evict"},
+		{setting, (*session).changeSetting, "client|setname client|setinfo client|no-touch client|no-evict"},
+		{setting, (*session).selectDatabase, "select"},
 		{special, (*session).changeSetting, "auth hello"},
 		{special, (*session).subscribe, "subscribe psubscribe unsubscribe punsubscribe"},
 		{special, (*session).info, "info"},
 		{special, (*session).role, "role"},
 		{special, (*session).clientID, "client|id"},
 		{special, (*session).clientInfo, "client|info"},
+		{special, (*session).clientList, "client|list"},
 		{special, (*session).clientCapa, "client|capa"},
 		{special, (*session).clusterDisabled, "cluster clusterscan asking readonly readwrite"},
 
@@ -103,15 +111,27 @@ type commands struct {
 }
 
 func newCommands() *commands {
-	byName := map[string]rule{}
-	for _, rule := range rules() {
+	c := &commands{handlers.NewTable(), map[*command.Command]*route{}}
+	plain, namespaced := byName(rules()), byName(namespaceRules())
+	c.EachRow(func(cmd *command.Command) {
+		r := newRoute(cmd, plain)
+		_, coversKeyspace := namespaced[cmd.Name]
+		hasKeys := (len(cmd.Keys) > 0 || cmd.GetKeys != nil) && cmd.Flags&command.Pubsub == 0
+		r.usesDatabase = hasKeys || coversKeyspace || cmd.Flags&command.UsesIndexes != 0
+		r.namespaced = inNamespace(*r, namespaced)
+		c.routes[cmd] = r
+	})
+	return c
+}
+
+func byName(rules []rule) map[string]rule {
+	m := map[string]rule{}
+	for _, rule := range rules {
 		for name := range strings.FieldsSeq(rule.names) {
-			byName[name] = rule
+			m[name] = rule
 		}
 	}
-	c := &commands{handlers.NewTable(), map[*command.Command]*route{}}
-	c.EachRow(func(cmd *command.Command) { c.routes[cmd] = newRoute(cmd, byName) })
-	return c
+	return m
 }
 
 func newRoute(cmd *command.Command, rules map[string]rule) *route {

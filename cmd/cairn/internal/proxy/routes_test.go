@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -24,6 +25,26 @@ func TestEveryCommandHasARoute(t *testing.T) {
 	for name := range strings.FieldsSeq(names) {
 		if !known[name] {
 			t.Errorf("%s is not a command", name)
+		}
+	}
+}
+
+// A command that is missing here could show or change keys outside a namespace, or reveal its prefix.
+func TestEveryCommandIsClassifiedForNamespaces(t *testing.T) {
+	shared := strings.Fields(`acl asking auth client cluster clusterscan command commandlog config discard echo exec function
+		hello hotkeys info lastsave latency lolwut module multi ping psubscribe publish pubsub punsubscribe quit readonly
+		readwrite reset role script select slowlog spublish subscribe time unsubscribe unwatch wait waitaof`)
+	namesNoKey := strings.Fields("brpoplpush blmove blmovem bzmove")
+	special := byName(namespaceRules())
+	for cmd, r := range newCommands().routes {
+		container, sub, _ := strings.Cut(cmd.Name, "|")
+		_, listed := special[cmd.Name]
+		switch n := r.namespaced; {
+		case listed || n.class == refused || sub == "help" || cmd.Sub != nil || slices.Contains(shared, container):
+		case len(cmd.Keys) == 0 && cmd.GetKeys == nil:
+			t.Errorf("%s has no keys: add it to namespaceRules, or to the shared commands", cmd.Name)
+		case (cmd.Flags&command.Blocking != 0 || strings.HasSuffix(cmd.Name, "mpop")) && n.names == nil && !slices.Contains(namesNoKey, cmd.Name):
+			t.Errorf("the reply to %s may name a key: add it to keyNamesOf", cmd.Name)
 		}
 	}
 }

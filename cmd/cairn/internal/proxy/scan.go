@@ -23,7 +23,7 @@ const (
 // scanner is a SCAN in progress. A cursor encodes a slot and a hash, so it is valid on every node
 // and on every proxy.
 type scanner struct {
-	cursor       uint64
+	cursor, end  uint64
 	count        int64 // the keys that remain to be examined
 	pattern, typ []byte
 	found        [][]byte
@@ -40,11 +40,42 @@ func (s *session) scan(_ *route, args [][]byte) error {
 	}
 	sc := &scanner{cursor: cursor, count: 10, pattern: []byte("*")}
 	if !sc.parseOptions(args[2:]) || cursor >= keys.CursorEnd || negative && cursor > 0 { // no node returns keys
-		return s.forward(&op{args: args, slot: anyNode})
+		return s.rewrite(args, func(value) { s.out.WriteString("*2\r\n$1\r\n0\r\n*0\r\n") })
 	}
-	for steps := 0; sc.cursor < keys.CursorEnd && sc.count > 0 && steps < maxScanSteps && s.scratch.size < maxScanBytes; steps++ {
+	prefix := s.limitScan(sc)
+	if err := s.advance(sc); err != nil {
+		return err
+	}
+	if sc.cursor >= sc.end {
+		sc.cursor = 0
+	}
+	writeHeader(s.out, '*', 2)
+	writeBulk(s.out, strconv.AppendUint(nil, sc.cursor, 10))
+	writeHeader(s.out, '*', int64(len(sc.found)))
+	for _, name := range sc.found {
+		writeBulk(s.out, name[len(prefix):])
+	}
+	return nil
+}
+
+// limitScan restricts a new scanner to the session's namespace, if any, and returns its prefix.
+func (s *session) limitScan(sc *scanner) []byte {
+	n := s.namespace
+	if n == nil {
+		sc.end = keys.CursorEnd
+		return nil
+	}
+	sc.cursor, sc.end = max(sc.cursor, keys.Cursor(uint16(n.slot), 0)), keys.Cursor(uint16(n.slot+1), 0)
+	sc.pattern = n.key(sc.pattern)
+	return n.prefix
+}
+
+// advance examines about sc.count keys.
+func (s *session) advance(sc *scanner) (err error) {
+	limit := s.scratch.size + maxScanBytes
+	for steps := 0; sc.cursor < sc.end && sc.count > 0 && steps < maxScanSteps && s.scratch.size < limit; steps++ {
 		if s.plainScan {
-			err = s.plainScanStep(sc, args)
+			err = s.plainScanStep(sc)
 		} else {
 			o := &op{slot: sc.slot()}
 			err = s.retry(o, func() error { return s.scanStep(sc, o) })
@@ -54,12 +85,6 @@ func (s *session) scan(_ *route, args [][]byte) error {
 		} else if err != nil {
 			return err
 		}
-	}
-	writeHeader(s.out, '*', 2)
-	writeBulk(s.out, strconv.AppendUint(nil, sc.cursor%keys.CursorEnd, 10))
-	writeHeader(s.out, '*', int64(len(sc.found)))
-	for _, name := range sc.found {
-		writeBulk(s.out, name)
 	}
 	return nil
 }
@@ -91,7 +116,7 @@ func (sc *scanner) slot() int {
 // key-by-key migration, keys move only from the source to the target, so reading them in that order
 // misses none.
 func (s *session) scanStep(sc *scanner, o *op) error {
-	source, err := s.survey(sc, o, keys.CursorEnd)
+	source, err := s.survey(sc, o, sc.end)
 	if err != nil {
 		return err
 	}
@@ -141,20 +166,22 @@ func (s *session) survey(sc *scanner, o *op, to uint64, options ...string) (map[
 
 // plainScanStep advances with SCAN. It asks all shards, because the topology does not show
 // key-by-key migrations, and the owners first. It stops at the end of the owner's range of slots.
-func (s *session) plainScanStep(sc *scanner, args [][]byte) error {
-	args = slices.Clone(args)
-	args[1] = strconv.AppendUint(nil, sc.cursor, 10)
+func (s *session) plainScanStep(sc *scanner) error {
+	args := append(words("SCAN", strconv.FormatUint(sc.cursor, 10), "COUNT", strconv.FormatInt(sc.count, 10), "MATCH"), sc.pattern)
+	if len(sc.typ) > 0 {
+		args = append(args, []byte("TYPE"), sc.typ)
+	}
 	return s.withConfirmedView(func(v *view) error {
 		owner, end := v.owner(sc.slot()), sc.slot()
 		for end < keys.Slots && v.owner(end) == owner {
 			end++
 		}
-		replies, err := s.gather(s.scatter([]string{owner}, args, 0))
+		replies, err := s.gather(s.scatter([]string{owner}, args))
 		if err != nil {
 			return err
 		}
 		others := slices.DeleteFunc(v.primaries(), func(addr string) bool { return addr == owner })
-		imported, err := s.gather(s.scatter(others, args, 0))
+		imported, err := s.gather(s.scatter(others, args))
 		if err = cmp.Or(err, s.confirm(v)); err != nil {
 			return err
 		}

@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"slices"
 	"strconv"
@@ -11,9 +12,12 @@ import (
 	"github.com/cairndb/cairn/server/resp"
 )
 
-// A script can write and then return any error, including one that looks like a rejection. The
-// proxy therefore relies only on the reply to a probe: the same command with the same keys, but
-// without a script. A probe is routed like the request, and needs the same permissions.
+// A script can write and then return any error, including one that looks like a rejection. A node
+// marks such an error with scriptErrorCode. With an older node, the proxy relies on the reply to a
+// probe: the same command with the same keys, but without a script. A probe is routed like the
+// request, and needs the same permissions.
+
+const scriptErrorCode = "SCRIPTERROR"
 
 // probe returns a retryError if the op's node currently rejects it.
 func (s *session) probe(o *op) error {
@@ -34,7 +38,7 @@ func (s *session) probe(o *op) error {
 // cannot be confirmed once the node has started to serve the slot.
 func (s *session) attemptScript(o *op) error {
 	o.link.load(o.script)
-	if o.rejection != "" || s.cluster.isUnsettled(o.slot, clock()) {
+	if !o.link.isAttached() && (o.rejection != "" || s.cluster.isUnsettled(o.slot, clock())) {
 		if err := s.probe(o); err != nil {
 			return err
 		}
@@ -44,6 +48,9 @@ func (s *session) attemptScript(o *op) error {
 		return err
 	}
 	if s.confirmRejection(o) {
+		if o.link.isAttached() {
+			return err
+		}
 		// The next probe finds the node. An address from a script must never get credentials.
 		return retryError{rejection: resp.ErrSlotMoving}
 	}
@@ -54,6 +61,9 @@ func (s *session) attemptScript(o *op) error {
 
 // confirmRejection reports whether o.rejection came from the node rather than from the script.
 func (s *session) confirmRejection(o *op) bool {
+	if o.link.isAttached() {
+		return errorCode(o.rejection) != scriptErrorCode
+	}
 	failure, rejected := errors.AsType[retryError](s.probe(o))
 	if !rejected || failure.rejection == o.rejection {
 		return rejected
@@ -74,12 +84,29 @@ func (s *session) confirmRejection(o *op) bool {
 		s.cluster.view.Load().owner(o.slot) == to.Addr
 }
 
-// finishScript treats an apparent rejection as the script's result. Some libraries would follow a
-// redirection, so that gets another code.
+// finishScript treats an apparent rejection as the script's result.
 func (o *op) finishScript() {
-	if code := errorCode(o.rejection); code == "MOVED" || code == "ASK" {
-		o.reply = errorReply("ERR " + o.rejection)
-	}
+	o.reply = errorReply(withoutRedirection(strings.TrimPrefix(string(o.reply.text()), scriptErrorCode+" ")))
 	o.state = done
 	o.accept()
+}
+
+// withoutRedirection changes the code of a script's error if libraries would follow it.
+func withoutRedirection(text string) string {
+	if code := errorCode(text); code == "MOVED" || code == "ASK" {
+		return "ERR " + text
+	}
+	return text
+}
+
+// prepareScript sets o.script. It also keeps scripts that publish from running concurrently in
+// different slots, which could reorder their messages.
+func (s *session) prepareScript(r *route, o *op) error {
+	known := s.scripts.observe(r, o.args)
+	o.script = s.scripts.neededBy(r, o.args)
+	if known = cmp.Or(known, o.script); known == nil || !known.publishes || s.publisherSlot == o.slot {
+		return nil
+	}
+	s.publisherSlot = o.slot
+	return s.runRound()
 }

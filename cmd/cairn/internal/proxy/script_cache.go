@@ -25,22 +25,23 @@ type scriptCache struct {
 }
 
 type script struct {
-	id   uint32 // differs after SCRIPT FLUSH
-	body []byte
+	id        uint32 // differs after SCRIPT FLUSH
+	body      []byte
+	publishes bool // it may call PUBLISH
 }
 
 // add evicts random scripts if the cache is full.
-func (c *scriptCache) add(body []byte) {
+func (c *scriptCache) add(body []byte) *script {
 	sum := sha1.Sum(body)
-	if len(body) > maxCachedScript || c.get(sum) != nil {
-		return
+	if sc := c.get(sum); sc != nil || len(body) > maxCachedScript {
+		return sc
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.bySHA == nil {
 		c.bySHA = map[[sha1.Size]byte]*script{}
-	} else if c.bySHA[sum] != nil {
-		return
+	} else if sc := c.bySHA[sum]; sc != nil {
+		return sc
 	}
 	c.bytes += len(body) + opBytes
 	for other, sc := range c.bySHA {
@@ -51,7 +52,8 @@ func (c *scriptCache) add(body []byte) {
 		delete(c.bySHA, other)
 	}
 	c.lastID++
-	c.bySHA[sum] = &script{c.lastID, bytes.Clone(body)}
+	c.bySHA[sum] = &script{c.lastID, bytes.Clone(body), bytes.Contains(bytes.ToLower(body), []byte("publish"))}
+	return c.bySHA[sum]
 }
 
 func (c *scriptCache) get(sum [sha1.Size]byte) *script {
@@ -72,12 +74,12 @@ func (c *scriptCache) find(sha []byte) *script {
 	return c.get(sum)
 }
 
-// observe does to the cache what a request does to a node's.
-func (c *scriptCache) observe(r *route, args [][]byte) {
+// observe does to the cache what a request does to a node's. It returns the script of EVAL, or nil.
+func (c *scriptCache) observe(r *route, args [][]byte) *script {
 	switch r.Name {
 	case "eval", "eval_ro":
 		if _, err := r.KeysOf(nil, args); err == nil {
-			c.add(args[1])
+			return c.add(args[1])
 		}
 	case "script|load":
 		c.add(args[2])
@@ -86,6 +88,7 @@ func (c *scriptCache) observe(r *route, args [][]byte) {
 		defer c.mu.Unlock()
 		c.bySHA, c.bytes = nil, 0
 	}
+	return nil
 }
 
 // neededBy returns the script that a request names, or nil.
@@ -107,6 +110,7 @@ func (l *link) load(sc *script) {
 	l.send(append(words("SCRIPT", "LOAD"), sc.body))
 	if text, err := l.status(); err != nil {
 		l.abort()
+		l.farewell = true // later requests cannot reach the node
 	} else if text == "" || errorCode(text) == "NOPERM" {
 		l.scripts = append(l.scripts, sc.id)
 	}

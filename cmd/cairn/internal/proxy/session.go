@@ -2,17 +2,18 @@ package proxy
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
 	"math"
 	"net"
+	"net/netip"
 	"runtime/debug"
 	"sync"
 	"time"
 
-	"github.com/cairndb/cairn/engine/wake"
 	"github.com/cairndb/cairn/server/command"
 	"github.com/cairndb/cairn/server/resp"
 )
@@ -23,25 +24,28 @@ const (
 	// maxIdleInput is the largest input buffer that a session keeps between requests.
 	maxIdleInput = 32 << 10
 	maxBulk      = 512 << 20 // the default of proto-max-bulk-len
-	// memoryWait is how long a large request waits for others to release memory.
-	memoryWait       = 5 * time.Second
+	// greetingDelay is how long protected mode waits for a login before it checks a silent client.
+	greetingDelay    = 100 * time.Millisecond
 	handshakeTimeout = 10 * time.Second
 )
 
 // session serves one client.
 type session struct {
 	*Proxy
-	id int64
+	id      int64
+	ip      netip.Addr
+	created time.Duration // a clock value
 	// Canceling ctx closes all connections of the session.
 	ctx    context.Context
 	abort  context.CancelCauseFunc
+	detach func() bool
 	client *client
 	in     resp.Reader
 	// protected is set if the client may connect only while the default user has a password.
 	protected bool
 
 	// outMu is held by the session's goroutine, except while it waits between two replies. Pub/sub
-	// messages are written then.
+	// messages are written then, and a subscription can move.
 	outMu sync.Mutex
 	out   *bufio.Writer
 
@@ -49,13 +53,21 @@ type session struct {
 	links []*link
 	home  int // selects the primary for anyNode
 	// denied is a replyError after which no further request may start.
-	denied  error
-	orphans *orphanedWrites
+	denied     error
+	orphans    *orphanedWrites
+	recalled   []*link // see releaseWrites
+	unanswered unanswered
+	// idle is set if the session has ended between two requests.
+	idle bool
 
-	round        *round // nil if no requests are waiting to be sent
-	transaction  *transaction
-	watch        *watch
-	subscription *subscription
+	profileMu sync.Mutex
+	profile   profile
+
+	round         *round // nil if no requests are waiting to be sent
+	transaction   *transaction
+	watch         *watch
+	subscription  *subscription
+	publisherSlot int // see prepareScript
 
 	usage                       usage
 	inputMemory, settingsMemory account
@@ -66,23 +78,27 @@ type session struct {
 	keys                        []int
 }
 
+var replyWriters = sync.Pool{New: func() any { return bufio.NewWriterSize(nil, outputBuffer) }}
+
 func newSession(running, draining context.Context, p *Proxy, conn net.Conn) *session {
-	s := &session{Proxy: p, id: p.stats.connections.Add(1)}
-	s.home = int(s.id % math.MaxInt32)
+	s := &session{Proxy: p, id: p.stats.connections.Add(1), created: clock()}
+	s.home, s.namespace = int(s.id%math.MaxInt32), p.namespaces[s.userName()]
 	s.ctx, s.abort = context.WithCancelCause(running)
-	s.usage.budget = &p.budget
-	s.client = newClient(draining, conn, &s.usage)
+	s.usage.budget, s.usage.ctx = &p.budget, s.ctx
+	s.client = newClient(draining, conn, s)
 	s.client.watchStalls(s.ctx, p.o.stallTimeout, func() { s.abort(errStalled) })
-	context.AfterFunc(s.ctx, func() {
+	s.detach = context.AfterFunc(s.ctx, func() {
 		_ = socketOf(conn).Close()
 		s.client.leave()
-		s.client.stopWatching()
 	})
-	s.out = bufio.NewWriterSize(s.client, outputBuffer)
+	s.out = replyWriters.Get().(*bufio.Writer)
+	s.out.Reset(s.client)
 	s.in.Limits.MaxBulk = maxBulk
 	s.inputMemory.usage, s.settingsMemory.usage, s.scratch.usage = &s.usage, &s.usage, &s.usage
-	remote, ok := conn.RemoteAddr().(*net.TCPAddr)
-	s.protected = !p.o.Unprotected && ok && !remote.IP.IsLoopback()
+	if remote, ok := conn.RemoteAddr().(*net.TCPAddr); ok {
+		s.ip = remote.AddrPort().Addr().Unmap()
+		s.protected = !p.o.Unprotected && !s.ip.IsLoopback()
+	}
 	return s
 }
 
@@ -97,22 +113,35 @@ func (s *session) run() {
 		s.o.Logger.Warn("closing a client connection", "client", s.client.conn.RemoteAddr().String(), "err", err)
 	}
 	_ = s.client.conn.SetWriteDeadline(time.Now().Add(stallTimeout))
-	s.dropState()
+	s.dropState(s.idle)
 	_ = s.out.Flush()
-	s.in, s.round = resp.Reader{}, nil
+	s.out.Reset(nil)
+	replyWriters.Put(s.out)
+	s.in, s.out, s.round = resp.Reader{}, nil, nil
 	s.inputMemory.resize(0)
 	s.scratch.resize(0)
+	s.usage.endTurn()
 	s.client.close()
+	s.detach()
 	s.abort(nil)
-	s.release()
+	s.client.stopWatching()
+	s.release(s)
 }
 
-// dropState returns the session to the state of a new connection.
-func (s *session) dropState() {
+// dropState returns the session to the state of a new connection. idle means that no link has an
+// unread reply.
+func (s *session) dropState(idle bool) {
 	s.endSubscription()
+	if s.watch != nil {
+		s.drop(s.watch.link)
+	}
+	if idle {
+		s.keepLinks()
+	}
 	s.dropLinks()
 	s.endTransaction()
-	s.settings, s.orphans = settings{}, nil
+	s.settings, s.orphans, s.recalled = settings{}, nil, nil
+	s.namespace = s.namespaces[s.userName()]
 	s.settingsMemory.resize(0)
 }
 
@@ -136,15 +165,39 @@ func (s *session) serve() (err error) {
 			return nil
 		}
 	}
-	if s.connect(); s.denied != nil {
-		return s.fail(s.denied)
+	if err := s.start(); err != nil {
+		return s.fail(err)
 	}
-	for err == nil && s.denied == nil {
-		if err = s.read(); err == nil {
-			err = s.serveBuffered()
+	for {
+		if err := s.serveBuffered(); err != nil || s.denied != nil {
+			return err
+		}
+		if err := s.read(); err != nil {
+			s.idle = true
+			return err
 		}
 	}
-	return err
+}
+
+// start reads the first input. Unless that starts with AUTH, it also connects to a node.
+func (s *session) start() error {
+	var timeout time.Duration
+	if s.protected {
+		timeout = greetingDelay
+	}
+	input := s.in.Space(minRead)
+	s.inputMemory.resize(int64(s.in.Cap()))
+	n, err := s.client.read(input, timeout)
+	if s.in.Filled(n); err != nil {
+		return err
+	}
+	const auth = "\r\n$4\r\nauth\r\n"
+	if n >= 2+len(auth) && (input[1] == '2' || input[1] == '3') && bytes.EqualFold(input[2:][:len(auth)], []byte(auth)) {
+		s.login = loginRequired
+	} else {
+		s.connect()
+	}
+	return s.denied
 }
 
 // connect opens a first link, if it can, to learn whether the client has to log in.
@@ -162,14 +215,14 @@ func (s *session) connect() {
 
 // read sends the pending replies and waits for more input.
 func (s *session) read() error {
+	s.publishProfile()
 	if err := s.out.Flush(); err != nil {
 		return err
 	}
 	if s.in.Cap() > maxIdleInput {
 		s.in.Shrink()
 	}
-	// A short request overdraws the budget instead, because later ones may depend on it, as on SELECT.
-	if !s.reserveInput() && s.in.Announced() > minRead {
+	if !s.reserveInput() {
 		if s.in.Skip() {
 			return nil
 		}
@@ -178,7 +231,7 @@ func (s *session) read() error {
 	}
 	s.outMu.Unlock()
 	defer s.outMu.Lock()
-	n, err := s.client.Read(s.in.Space(minRead))
+	n, err := s.client.read(s.in.Space(minRead), 0)
 	s.in.Filled(n)
 	return err
 }
@@ -189,15 +242,12 @@ func (s *session) reserveInput() bool {
 		s.inputMemory.resize(int64(s.in.Cap()))
 		return true
 	}
-	need := s.in.Peak()
-	for deadline := clock() + memoryWait; !s.inputMemory.resize(need); {
-		// Sessions that hold much memory could wait for each other.
-		if need > s.budget.unreserved() || s.inputMemory.size > s.budget.limit/16 || clock() > deadline ||
-			wake.Sleep(s.client.gone, 5*time.Millisecond) != nil {
-			return false
-		}
+	// A short request overdraws the budget, because later ones may depend on it, as on SELECT.
+	if s.in.Announced() <= minRead {
+		s.inputMemory.resize(s.in.Peak())
+		return true
 	}
-	return true
+	return s.inputMemory.await(s.in.Peak())
 }
 
 // serveBuffered answers all complete requests in the input buffer.
@@ -256,7 +306,9 @@ func (s *session) releaseScratch() {
 	if cap(s.keys) > maxRound {
 		s.keys = nil
 	}
-	s.scratch.resize(0)
+	if s.scratch.resize(0); s.transaction == nil {
+		s.usage.endTurn()
+	}
 }
 
 // reply writes a small reply in the client's protocol.

@@ -2,12 +2,10 @@ package proxy
 
 import (
 	"crypto/sha256"
-	"errors"
 	"fmt"
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 	"unique"
 
 	"github.com/cairndb/cairn/server/command"
@@ -29,10 +27,13 @@ const (
 // settings is the connection state that all links of a session share, as the requests that
 // establish it.
 type settings struct {
-	login    loginState
-	resp3    bool
-	auth, db [][]byte
-	options  map[string][][]byte // names and other options that do not affect results
+	labels
+	login      loginState
+	namespace  *namespace // of the user, or nil
+	noDatabase bool       // see loseDatabase
+	resp3      bool
+	auth, db   [][]byte
+	options    map[string][][]byte // names and other options that do not affect results
 	// plainScan is set if CAIRN.KEYS SCAN shows the user less than SCAN does.
 	plainScan bool
 	// cachedIdentity is the result of identity, or zero.
@@ -46,102 +47,6 @@ func (s *settings) identity() unique.Handle[string] {
 		s.cachedIdentity = unique.Make(string(sum[:]))
 	}
 	return s.cachedIdentity
-}
-
-// handshake gives a new link the session's settings. If the node refuses them, it returns a
-// replyError, and the session ends after its running requests.
-func (s *session) handshake(l *link) error {
-	open, refusal, err := s.greet(l)
-	switch {
-	case err != nil:
-		return err
-	case refusal == resp.ErrMaxClients:
-		return replyError(refusal + " on node " + l.addr)
-	}
-	if err := s.cluster.verifyLink(s.ctx, l); err != nil {
-		return err
-	}
-	switch {
-	case refusal != "":
-		s.denied = replyError(refusal)
-	case open && s.protected:
-		s.denied = errProtected
-	case !open && s.auth == nil && s.login == loggedIn: // a password was set since
-		s.denied = replyError(resp.ErrNoAuth)
-	case !open && s.auth == nil:
-		s.login = loginRequired
-		return nil
-	default:
-		return s.replaySettings(l)
-	}
-	s.stats.rejectedClients.Add(1)
-	return s.denied
-}
-
-// greet reports whether the node's default user needs no password.
-func (s *session) greet(l *link) (open bool, refusal string, err error) {
-	requests := [][][]byte{words("HELLO")}
-	if s.o.Access.TLS != nil { // the proxy's certificate may have logged the link in
-		requests = slices.Insert(requests, 0, words("RESET"))
-	}
-	_ = l.conn.SetReadDeadline(time.Now().Add(controlTimeout))
-	defer func() { _ = l.conn.SetReadDeadline(time.Time{}) }()
-	l.send(requests...)
-	for i := range requests {
-		refusal, err = l.status()
-		if i == len(requests)-1 && errorCode(refusal) == "NOAUTH" {
-			return false, "", err
-		}
-		if refusal != "" || err != nil {
-			return false, refusal, err
-		}
-	}
-	return true, "", nil
-}
-
-func (s *session) replaySettings(l *link) error {
-	requests := slices.DeleteFunc([][][]byte{s.auth, s.db}, func(args [][]byte) bool { return args == nil })
-	if s.hasNewPassword(s.auth) { // it may take several attempts, so it cannot be pipelined
-		var rejection replyError
-		if err := s.repeatSetting(l, s.auth); errors.As(err, &rejection) {
-			return s.denyOn(l, string(rejection))
-		} else if err != nil {
-			return err
-		}
-		requests = requests[1:]
-	}
-	if s.resp3 {
-		requests = append(requests, words("HELLO", "3"))
-	}
-	required := len(requests)
-	for _, args := range s.options {
-		requests = append(requests, args)
-	}
-	if s.mayActAsSentinel() {
-		requests = append(requests, words("READWRITE"))
-	}
-	l.send(requests...)
-	for i := range requests {
-		text, err := l.status()
-		if err != nil {
-			return err
-		}
-		if text != "" && i < required {
-			return s.denyOn(l, text)
-		}
-	}
-	if err := s.cluster.verifyAsClient(l); err != nil {
-		return err
-	}
-	s.login, l.loggedIn = loggedIn, true
-	return nil
-}
-
-// mayActAsSentinel reports whether cluster-sentinel-name may be in effect. A link must then declare
-// itself cluster-aware, or a replica would serve its reads and a failover would close it.
-func (s *session) mayActAsSentinel() bool {
-	v := s.cluster.view.Load()
-	return v.Cluster && len(v.Shards) == 1
 }
 
 // requireLogin guards the replies that the proxy makes up itself.
@@ -167,7 +72,7 @@ func (s *session) changeSetting(r *route, args [][]byte) error {
 	if err != nil {
 		return err
 	}
-	if err := s.adopt(r, args, l); err != nil {
+	if err := s.adopt(r.Name, args, l); err != nil {
 		return err
 	}
 	if r.Name == "hello" {
@@ -204,19 +109,25 @@ func (s *session) reserveSetting(args [][]byte) error {
 }
 
 // adopt records a setting that has succeeded on one link, and applies it to the others.
-func (s *session) adopt(r *route, args [][]byte, applied *link) error {
-	s.record(r.Name, command.CopyArgs(args))
+func (s *session) adopt(name string, args [][]byte, applied *link) error {
+	s.record(name, command.CopyArgs(args))
+	isLogin, before := name == "auth" || name == "hello", s.namespace
+	s.namespace = s.namespaces[s.userName()]
 	for _, l := range slices.Clone(s.links) {
-		if l.unverified != nil || l != applied && (l.node.silentSince.Load() != 0 || s.repeatSetting(l, args) != nil) {
+		if l.unverified != nil || l != applied && (l.node.silentSince.Load() != 0 || s.repeatSetting(l, args) != nil) ||
+			isLogin && s.confine(l) != nil {
 			s.drop(l)
 			continue
 		}
-		if l.loggedIn = true; (r.Name == "auth" || r.Name == "hello") && s.mayActAsSentinel() {
+		if l.loggedIn = true; isLogin && s.mayActAsSentinel(l) {
 			l.succeeds(words("READWRITE"))
 		}
 	}
-	if s.subscription == nil {
-		return nil
+	if s.denied != nil || s.subscription == nil {
+		return s.denied
+	}
+	if s.namespace != before {
+		return s.deny(replyError("ERR a subscribed client cannot change its namespace"))
 	}
 	s.subscription.link.send(args)
 	if v, err := s.subscriptionReply(); err != nil || v.isError() {
@@ -230,20 +141,22 @@ func (s *settings) record(name string, args [][]byte) {
 	switch name {
 	case "auth":
 		s.auth, s.plainScan = args, false
+		s.user, _ = credentials(args)
 	case "select":
-		if s.db = args; string(args[1]) == "0" {
+		if s.db, s.noDatabase = args, false; string(args[1]) == "0" {
 			s.db = nil
 		}
 	case "hello":
 		s.recordHello(args)
 	case "client|setinfo":
-		name += strings.ToLower(string(args[2]))
+		name += "|" + strings.ToLower(string(args[2]))
 		fallthrough
 	default:
 		if s.options == nil {
 			s.options = map[string][][]byte{}
 		}
 		s.options[name] = args
+		s.labels.set(name, args[len(args)-1])
 	}
 }
 
@@ -270,7 +183,7 @@ func (s *session) writeHello(v value) {
 }
 
 func (s *session) reset(*route, [][]byte) error {
-	s.dropState()
+	s.dropState(true)
 	s.out.WriteString("+RESET\r\n")
 	s.connect()
 	return nil

@@ -27,36 +27,53 @@ type splitKey struct{ slot, position int32 }
 
 // split adds a request for several slots to the round. s.keys must hold the indexes of its keys.
 func (s *session) split(r *route, args [][]byte) error {
-	n, stride := len(s.keys), s.keys[1]-s.keys[0]
-	if 1+n*stride > len(args) {
-		return s.refuse(replyError("ERR wrong number of arguments for '" + r.Name + "' command"))
+	if !s.hasWholeGroups(args) {
+		return s.refuse(wrongArity(r.Name))
 	}
-	maxParts := min(n, keys.Slots)
-	args, last, err := s.join(0, args, maxParts*opBytes+3*len(args)*argBytes)
+	args, last, err := s.join(0, args, s.splitBytes(args))
 	if err != nil {
 		return err
 	}
-	request := &splitRequest{merge: r.merge, keys: make([]splitKey, n)}
-	for i, at := range s.keys {
-		request.keys[i] = splitKey{int32(keys.Slot(args[at])), int32(i)}
-	}
-	slices.SortFunc(request.keys, func(a, b splitKey) int { return int(cmp.Or(a.slot-b.slot, a.position-b.position)) })
-
-	options := args[1+n*stride:]
-	all := make([][]byte, 0, n*stride+maxParts*(1+len(options)))
-	for rest := request.keys; len(rest) > 0; request.parts++ {
-		start, slot := len(all), rest[0].slot
-		all = append(all, args[0])
-		for ; len(rest) > 0 && rest[0].slot == slot; rest = rest[1:] {
-			all = append(all, args[s.keys[rest[0].position]:][:stride]...)
-		}
-		all = append(all, options...)
-		s.round.ops = append(s.round.ops, op{args: all[start:], slot: int(slot), effect: r.effect, split: request})
-	}
+	request := &splitRequest{merge: r.merge}
+	request.divide(args, s.keys, func(slot int, args [][]byte) {
+		s.round.ops = append(s.round.ops, op{args: args, slot: slot, effect: r.effect, split: request})
+	})
 	if last {
 		return s.runRound()
 	}
 	return nil
+}
+
+// hasWholeGroups reports whether the last of s.keys has as many arguments as the others.
+func (s *session) hasWholeGroups(args [][]byte) bool {
+	return 1+len(s.keys)*(s.keys[1]-s.keys[0]) <= len(args)
+}
+
+// splitBytes estimates the memory that dividing a request with s.keys needs.
+func (s *session) splitBytes(args [][]byte) int {
+	return min(len(s.keys), keys.Slots)*opBytes + 3*len(args)*argBytes
+}
+
+// divide calls add with a request for each slot of the keys at the given indexes.
+func (r *splitRequest) divide(args [][]byte, indexes []int, add func(slot int, args [][]byte)) {
+	n, stride := len(indexes), indexes[1]-indexes[0]
+	r.keys = make([]splitKey, n)
+	for i, at := range indexes {
+		r.keys[i] = splitKey{int32(keys.Slot(args[at])), int32(i)}
+	}
+	slices.SortFunc(r.keys, func(a, b splitKey) int { return int(cmp.Or(a.slot-b.slot, a.position-b.position)) })
+
+	options := args[1+n*stride:]
+	all := make([][]byte, 0, n*stride+min(n, keys.Slots)*(1+len(options)))
+	for rest := r.keys; len(rest) > 0; r.parts++ {
+		start, slot := len(all), rest[0].slot
+		all = append(all, args[0])
+		for ; len(rest) > 0 && rest[0].slot == slot; rest = rest[1:] {
+			all = append(all, args[indexes[rest[0].position]:][:stride]...)
+		}
+		all = append(all, options...)
+		add(int(slot), all[start:])
+	}
 }
 
 // mergeParts answers the split request that starts at op first. It buffers the parts' replies,
@@ -88,9 +105,14 @@ func (s *session) mergeParts(r *round, first int) error {
 			release(i + 1) // other requests may be waiting for the memory
 		}
 	}
-	if failure != nil {
+	if s.usage.endTurn(); failure != nil {
 		return failure
 	}
+	return s.writeMerged(request, parts)
+}
+
+// writeMerged combines replies of which none is an error.
+func (s *session) writeMerged(request *splitRequest, parts []op) error {
 	switch request.merge {
 	case mergeOK:
 		s.out.Write(parts[0].reply)

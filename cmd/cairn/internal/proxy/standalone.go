@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"net"
@@ -9,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/remote"
+	"github.com/cairndb/cairn/server/command"
 	"github.com/cairndb/cairn/server/resp"
 )
 
@@ -39,21 +41,21 @@ func (s *session) clientID(_ *route, args [][]byte) error {
 	return s.rewrite(args, func(value) { writeHeader(s.out, ':', s.id) })
 }
 
-func (s *session) clientInfo(_ *route, args [][]byte) error {
-	own := map[string]any{"id": s.id, "addr": s.client.conn.RemoteAddr(), "laddr": s.client.conn.LocalAddr()}
-	return s.rewrite(args, func(v value) {
-		fields := strings.Split(string(v.text()), " ")
-		for i, field := range fields {
-			if name, _, _ := strings.Cut(field, "="); own[name] != nil {
-				fields[i] = fmt.Sprintf("%s=%v", name, own[name])
-			}
-		}
-		s.reply(func(w *resp.Writer) { w.Verbatim("txt", strings.Join(fields, " ")) })
-	})
-}
-
 func (s *session) configGet(_ *route, args [][]byte) error {
-	return s.rewrite(args, func(v value) { s.writeWithFields(v, map[string]string{"cluster-enabled": "$2\r\nno\r\n"}) })
+	v, err := s.fetchOK(&op{args: args, slot: anyNode})
+	if err != nil {
+		return err
+	}
+	own := map[string]string{"cluster-enabled": "$2\r\nno\r\n"}
+	if v.fields()["databases"] != nil && s.cluster.view.Load().Cluster {
+		actual, err := s.fetchOK(&op{args: words("CONFIG", "GET", "cluster-databases"), slot: anyNode})
+		if err != nil {
+			return err
+		}
+		own["databases"] = cmp.Or(string(actual.element(1)), "$1\r\n1\r\n")
+	}
+	s.writeWithFields(v, own)
+	return nil
 }
 
 // writeWithFields writes a map in which the given encoded values replace the original ones.
@@ -69,9 +71,14 @@ func (s *session) writeWithFields(v value, replacements map[string]string) {
 	}
 }
 
-// info leaves out shards that are down, because some libraries need INFO to connect.
+// info leaves out shards that are down, and reports their number, because some libraries need INFO to
+// connect. A request for only the keyspace section needs all shards, like DBSIZE.
 func (s *session) info(_ *route, args [][]byte) error {
-	replies, err := s.askAvailable(args)
+	ask := s.askAvailable
+	if len(args) == 2 && command.EqualFold(args[1], "keyspace") {
+		ask = s.askAll
+	}
+	replies, err := ask(args)
 	if err != nil {
 		return err
 	}
@@ -83,7 +90,11 @@ func (s *session) info(_ *route, args [][]byte) error {
 	text := mergeInfo(texts, map[string]any{
 		"redis_mode": "standalone", "server_mode": "standalone", "tcp_port": port,
 		"connected_clients": s.stats.clients.Load(), "maxclients": s.o.MaxClients,
+		"total_connections_received": s.stats.connections.Load(), "rejected_connections": s.stats.rejectedClients.Load(),
 	})
+	if missing := len(s.cluster.view.Load().Shards) - len(replies); missing > 0 {
+		text += fmt.Sprintf("\r\n# Proxy\r\ncairn_proxy_missing_shards:%d\r\n", missing)
+	}
 	s.reply(func(w *resp.Writer) { w.Verbatim("txt", text) })
 	return nil
 }
@@ -91,7 +102,8 @@ func (s *session) info(_ *route, args [][]byte) error {
 // summedFields are added up over the shards. Other fields describe the first shard's primary.
 var summedFields = []string{
 	"total_commands_processed", "instantaneous_ops_per_sec", "keyspace_hits", "keyspace_misses",
-	"expired_keys", "evicted_keys", "blocked_clients",
+	"expired_keys", "evicted_keys", "blocked_clients", "total_error_replies",
+	"total_net_input_bytes", "total_net_output_bytes",
 }
 
 func mergeInfo(texts []string, own map[string]any) string {

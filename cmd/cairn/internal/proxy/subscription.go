@@ -1,16 +1,22 @@
 package proxy
 
 import (
-	"context"
+	"cmp"
+	"errors"
+	"io"
 	"slices"
+	"strings"
 )
 
 // subscription is a dedicated link to the hub, which exists while the client is subscribed. A
 // goroutine relays its messages, and lets the session read everything else.
 type subscription struct {
-	link               *link
-	channels, patterns int64
-	detach             func() bool
+	// These are guarded by session.outMu. Only the goroutine replaces the feed.
+	*feed
+	channels, patterns map[string]struct{} // as the node knows them
+	memory             account
+
+	stamps stamps // belongs to the goroutine
 
 	// The goroutine sends on replyReady and then waits for replyRead. It closes replyReady when it
 	// exits.
@@ -21,36 +27,69 @@ type subscription struct {
 
 // subscribe serves SUBSCRIBE, PSUBSCRIBE, UNSUBSCRIBE and PUNSUBSCRIBE.
 func (s *session) subscribe(r *route, args [][]byte) error {
-	if s.subscription == nil {
-		if err := s.startSubscription(); err != nil {
-			return err
-		}
+	isPattern := r.Name[0] == 'p'
+	for i := 1; i < len(args) && s.namespace != nil; i++ {
+		args[i] = s.namespace.toNode(args[i], isPattern)
+	}
+	if s.subscription != nil {
+		s.subscription.link.send(args)
+	} else if err := s.startSubscription(args); err != nil {
+		return err
 	}
 	sub := s.subscription
-	own, other := &sub.channels, &sub.patterns
-	if r.Name[0] == 'p' {
-		own, other = other, own
+	set := sub.channels
+	if isPattern {
+		set = sub.patterns
 	}
-	confirmations := int64(len(args) - 1)
+	confirmations := len(args) - 1
 	if confirmations == 0 {
-		confirmations = max(*own, 1)
+		confirmations = max(len(set), 1)
 	}
-	sub.link.send(args)
 	for range confirmations {
 		v, err := s.subscriptionReply()
 		if err != nil {
 			return err
 		}
-		if s.out.Write(v); v.isError() {
+		if v.isError() {
+			s.out.Write(v)
 			break
 		}
-		*own = v.element(2).int() - *other
+		if !sub.update(set, string(v.element(1).text()), !strings.Contains(r.Name, "unsub")) {
+			return errors.New(errMemory.Error()) // not a reply, because confirmations are unread
+		}
+		s.writeConfirmation(v, isPattern)
 		s.discard(v)
 	}
-	if *own+*other == 0 {
+	if len(sub.channels)+len(sub.patterns) == 0 {
 		s.endSubscription()
 	}
 	return nil
+}
+
+// update reports false if it lacks the memory.
+func (sub *subscription) update(set map[string]struct{}, name string, subscribed bool) bool {
+	size := len(name) + 2*argBytes
+	switch _, was := set[name]; {
+	case subscribed == was:
+		return true
+	case subscribed:
+		set[name] = struct{}{}
+		return sub.memory.reserve(size)
+	}
+	delete(set, name)
+	return sub.memory.add(-size)
+}
+
+func (s *session) writeConfirmation(v value, isPattern bool) {
+	s.out.Write(firstLine(v))
+	for i, e := range v.elements() {
+		if i == 1 && s.namespace != nil && len(firstLine(e)) < len(e) {
+			name, _ := s.namespace.toClient(e.text(), isPattern)
+			writeBulk(s.out, name)
+		} else {
+			s.out.Write(e)
+		}
+	}
 }
 
 // forwardToSubscription lets the node answer or reject a subscribed RESP2 client's request.
@@ -61,20 +100,26 @@ func (s *session) forwardToSubscription(args [][]byte) error {
 	return err
 }
 
-func (s *session) startSubscription() error {
+// startSubscription sends the first request until a node starts to answer it.
+func (s *session) startSubscription(args [][]byte) error {
 	o := &op{slot: hubNode}
 	return s.retry(o, func() (err error) {
 		h, l := s.cluster.hub.Load(), o.link
 		if l.addr == h.addr && l.writes.last == 0 && s.watch == nil { // the link has no state to preserve
 			s.links = slices.DeleteFunc(s.links, func(other *link) bool { return other == l })
-		} else if l, err = s.dial(h.addr); isReplyError(err) {
+		} else if l, err = s.acquire(h.addr); isReplyError(err) {
 			return err
 		} else if err != nil {
 			return retryError{cause: err}
 		}
+		l.send(args)
+		if _, err := l.peekError(); err != nil {
+			s.drop(l)
+			return retryError{cause: err}
+		}
 		s.subscription = &subscription{
-			link: l, replyReady: make(chan struct{}), replyRead: make(chan struct{}),
-			detach: context.AfterFunc(h.replaced, l.abort), // a node that has left gets no messages
+			feed: newFeed(l, h), channels: map[string]struct{}{}, patterns: map[string]struct{}{},
+			memory: account{usage: &s.usage}, replyReady: make(chan struct{}), replyRead: make(chan struct{}),
 		}
 		go s.relayMessages(s.subscription)
 		return nil
@@ -87,8 +132,8 @@ func (s *session) endSubscription() {
 		return
 	}
 	s.subscription, sub.ended = nil, true
-	sub.detach()
-	s.drop(sub.link)
+	sub.memory.resize(0)
+	s.closeFeed(sub.feed)
 	s.outMu.Unlock()
 	<-sub.replyReady
 	s.outMu.Lock()
@@ -118,19 +163,22 @@ func (s *session) subscriptionReply() (value, error) {
 // messages.
 func (s *session) relayMessages(sub *subscription) {
 	defer close(sub.replyReady)
-	for in := sub.link.in; ; {
-		message, err := sub.nextIsMessage()
+	for next, err := feedNotice, error(nil); ; {
 		s.outMu.Lock()
 		ended := sub.ended
 		switch {
 		case ended:
-		case err != nil || !message && !sub.awaited:
+		case err != nil || next == feedReply && !sub.awaited:
 			_ = s.out.Flush()
 			err = errSubscriptionLost
-		case message:
-			if err = copyValues(s.out, in, 1); err == nil && in.Buffered() == 0 {
-				err = s.out.Flush()
-			}
+		case next == feedMessage:
+			err = s.relayMessage(sub)
+		}
+		for !ended && err == nil && sub.leaving && !sub.awaited {
+			err = s.moveSubscription(sub)
+		}
+		if !ended && err == nil && sub.link.in.Buffered() == 0 {
+			err = s.out.Flush()
 		}
 		if err != nil && !ended {
 			_ = socketOf(s.client.conn).Close() // nothing may follow a partial message
@@ -140,19 +188,40 @@ func (s *session) relayMessages(sub *subscription) {
 		if ended || err != nil {
 			return
 		}
-		if !message {
+		if next == feedReply {
 			sub.replyReady <- struct{}{}
-			<-sub.replyRead
+			if <-sub.replyRead; sub.leaving { // the move has waited for this reply
+				next = feedNotice
+				continue
+			}
 		}
+		next, err = sub.peek(&sub.stamps)
 	}
 }
 
-func (sub *subscription) nextIsMessage() (bool, error) {
-	const message, patternMessage = "3\r\n$7\r\nmessage\r", "4\r\n$8\r\npmessage"
-	b, err := sub.link.in.Peek(2)
-	if err != nil || b[0] != '*' && b[0] != '>' || b[1] != '3' && b[1] != '4' {
-		return false, err
+func (s *session) relayMessage(sub *subscription) error {
+	in := sub.link.in
+	switch {
+	case sub.stamps.duplicate:
+		return copyValues(io.Discard, in, 1)
+	case s.namespace == nil:
+		return copyValues(s.out, in, 1)
 	}
-	b, err = sub.link.in.Peek(1 + len(message))
-	return string(b[1:]) == message || string(b[1:]) == patternMessage, err
+	message := spool{account: &sub.memory}
+	defer sub.memory.resize(sub.memory.size)
+	defer s.usage.endTurn()
+	if err := copyValues(&message, in, 1); err != nil || message.overflow {
+		return cmp.Or(err, error(errMemory))
+	}
+	var fields [][]byte
+	for _, e := range value(message.buf).elements() {
+		fields = append(fields, e.text())
+	}
+	if s.namespace.translateMessage(fields) {
+		s.out.Write(firstLine(message.buf))
+		for _, field := range fields {
+			writeBulk(s.out, field)
+		}
+	}
+	return nil
 }

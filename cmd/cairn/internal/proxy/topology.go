@@ -24,8 +24,6 @@ const (
 	settleTime = 500 * time.Millisecond
 	// migrationTime replaces settleTime during a key-by-key migration, which a change of owner ends.
 	migrationTime = time.Minute
-	// hubGrace is how long the hub may be missing from the topology, as a demoted primary briefly is.
-	hubGrace = 5 * time.Second
 )
 
 var processStart = time.Now()
@@ -88,8 +86,8 @@ type cluster struct {
 	reshardingUntil atomic.Int64
 	// splitUntil is the clock value until which a sole shard is known to reject cross-slot requests.
 	splitUntil atomic.Int64
-	// hub is the node for pub/sub. A node counts only its own subscribers, so all clients use the
-	// same one, and it stays the hub if it becomes a replica.
+	// hub is the node for pub/sub. All clients use the same one, which saves forwarding messages, and
+	// because an older node counts only its own subscribers. It stays the hub as a replica.
 	hub     atomic.Pointer[hub]
 	suspect chan string // requests a refresh, from the given node if it is not ""
 
@@ -100,12 +98,6 @@ type cluster struct {
 	mu              sync.Mutex
 	nodes           map[string]*node
 	nextOutsiderLog time.Duration // a clock value
-}
-
-type hub struct {
-	addr     string
-	replaced context.Context
-	replace  context.CancelFunc
 }
 
 func newCluster(o *Options, stats *stats) *cluster {
@@ -136,13 +128,6 @@ func (c *cluster) run(ctx context.Context) {
 		}
 		failing = err != nil
 		c.checkHub(ctx)
-	}
-}
-
-// checkHub replaces a hub that has left the cluster, and therefore gets no messages.
-func (c *cluster) checkHub(ctx context.Context) {
-	if h := c.hub.Load(); !slices.Contains(c.view.Load().members(), h.addr) && !c.isSilent(h.addr) {
-		_, _ = c.readTopology(ctx, h.addr) // calls exclude if so
 	}
 }
 
@@ -249,21 +234,6 @@ func (c *cluster) install(t wire.Topology, source string) {
 	}
 }
 
-// replaceHub chooses the first responsive primary, so that the proxies of a cluster tend to agree.
-func (c *cluster) replaceHub(old *hub) {
-	h := &hub{addr: c.view.Load().owner(0)}
-	if up := slices.DeleteFunc(c.view.Load().primaries(), c.isSilent); len(up) > 0 {
-		h.addr = up[0]
-	}
-	if old != nil && old.addr == h.addr {
-		return
-	}
-	h.replaced, h.replace = context.WithCancel(context.Background())
-	if c.hub.CompareAndSwap(old, h) && old != nil {
-		old.replace()
-	}
-}
-
 func (c *cluster) unsettle(slot int, d time.Duration) {
 	if until := int64(clock() + d); slot < keys.Slots && until > c.unsettledUntil[slot].Load() {
 		c.unsettledUntil[slot].Store(until)
@@ -280,6 +250,9 @@ func (c *cluster) confirm(ctx context.Context, v *view) error {
 		return err
 	}
 	for _, addr := range v.primaries() {
+		if err := c.checkHung(addr); err != nil {
+			return err
+		}
 		t, err := c.readTopology(ctx, addr)
 		if err == nil && !v.sameOwners(t) {
 			err = errOwnersChanged

@@ -42,7 +42,12 @@ func startLoad(t *testing.T, addr string) (progress, stop func()) {
 			}
 		},
 	}
-	steps = append(steps, steps[1], steps[1], steps[1])
+	subscriber := connect(t, addr)
+	subscriber.play("SUBSCRIBE load => ...; PSUBSCRIBE loa? => ...")
+	steps = append(steps, steps[1], steps[1], steps[1], func(c testClient, _ string, i int) {
+		c.play(fmt.Sprintf("PUBLISH load %d => ...", i))
+		subscriber.expect(fmt.Sprintf("[message load %d]", i), fmt.Sprintf("[pmessage loa? load %d]", i))
+	})
 	counts := make([]atomic.Int64, len(steps))
 	var stopped atomic.Bool
 	var wg sync.WaitGroup
@@ -115,9 +120,9 @@ func TestTopologyChanges(t *testing.T) {
 	subscriber.expect("[message x m]")
 
 	check(t, nodes[0].Stop(time.Minute)) // the seed and the hub
-	subscriber.expect(closed)
 	progress()
 	connect(t, f.addr).play("SUBSCRIBE x => [subscribe x 1]")
-	c.play("PUBLISH x m => 1; RPUSH {b}list e => 1")
+	c.play("PUBLISH x n => 2; RPUSH {b}list e => 1")
+	subscriber.expect("[message x n]")
 	blocked.expect("[{b}list e]")
 }

@@ -20,14 +20,21 @@ func abortedBy(text string) replyError {
 // transaction buffers the commands after MULTI, so that they can be sent to another node if the
 // slot moves.
 type transaction struct {
-	routes   []*route
-	requests [][][]byte
-	slot     int // hubNode until a command needs a primary, and anyNode until one has keys
-	effect   effect
+	queue
+	slot   int // hubNode until a command needs a primary, and anyNode until one has keys
+	effect effect
 	// needsOneShard is set if a command would have to run on all shards.
 	needsOneShard bool
+	spans         bool // its keys are in several slots
+	indivisible   bool // it cannot run as one transaction per slot
+	selects       bool // it contains SELECT
 	failed        bool
 	memory        account
+}
+
+type queue struct {
+	routes   []*route
+	requests [][][]byte
 }
 
 // watch is the state of WATCH, which exists on only one link.
@@ -47,7 +54,7 @@ func (s *session) multi(*route, [][]byte) error {
 	}
 	s.transaction = &transaction{slot: hubNode, memory: account{usage: &s.usage}}
 	if s.watch != nil {
-		s.transaction.slot = s.watch.slot
+		s.transaction.slot, s.transaction.indivisible = s.watch.slot, true
 	}
 	s.out.WriteString("+OK\r\n")
 	return nil
@@ -63,30 +70,37 @@ func (s *session) rejectRequest(err error) error {
 }
 
 func (t *transaction) release() {
-	t.routes, t.requests = nil, nil
+	t.queue = queue{}
 	t.memory.resize(0)
 }
 
 func (s *session) enqueue(r *route, args [][]byte) error {
 	t := s.transaction
 	slot, several := s.slotOf(r, args)
+	crosses := several || slot != t.slot && max(slot, t.slot) < keys.Slots
+	indivisible := slot >= keys.Slots || several && r.merge == 0
+	t.indivisible = t.indivisible || indivisible
 	switch {
 	case r.class == special || r.class == everywhere && len(s.cluster.view.Load().Shards) > 1:
 		return notAvailable(r.Name, "in a transaction ")
-	case (several || slot != t.slot && max(slot, t.slot) < keys.Slots) && !s.mayCrossSlots():
+	case (crosses || t.spans && indivisible) && !s.mayCrossSlots() && !s.maySplit(t):
 		return errCrossSlot
+	case r.Name == "select":
+		if err := s.checkQueuedSelect(args); err != nil {
+			return err
+		}
 	case r.class == setting:
 		if err := s.reserveSetting(args); err != nil {
 			return err
 		}
 	}
 	if !t.failed {
-		if !t.memory.add(sizeOf(args) + opBytes) {
+		if !t.memory.reserve(sizeOf(args) + opBytes) {
 			return errMemory
 		}
 		t.routes, t.requests = append(t.routes, r), append(t.requests, command.CopyArgs(args))
 	}
-	t.slot = min(t.slot, slot)
+	t.slot, t.spans = min(t.slot, slot), t.spans || crosses
 	t.effect |= r.effect & (once | writes)
 	t.needsOneShard = t.needsOneShard || r.class == everywhere
 	s.out.WriteString("+QUEUED\r\n")
@@ -132,17 +146,28 @@ func (s *session) exec(*route, [][]byte) error {
 		return replyError("EXECABORT Transaction discarded because of previous errors.")
 	case t.needsOneShard && len(s.cluster.view.Load().Shards) > 1:
 		return abortedBy(resp.ErrCrossSlot)
+	case t.spans && s.maySplit(t) && !s.mayCrossSlots():
+		return s.execSplit(t)
 	case w == nil:
-		err = s.retry(o, func() error { return s.attemptTransaction(o, t) })
-	case w.lost || w.link.closed:
+		err = s.retry(o, func() error { return s.attemptTransaction(o, &t.queue) })
+	case w.lost || w.link.closed || w.link.halfClosed.Load():
 		err = retryError{}
 	default:
 		o.link, o.ask, w.link.used = w.link, w.ask, clock()
-		err = s.attemptTransaction(o, t)
+		err = s.attemptTransaction(o, &t.queue)
 	}
 	if errors.As(err, new(retryError)) { // no other node knows whether the watched keys have changed
 		s.reply((*resp.Writer).NullArray)
 		return nil
+	}
+	if t.spans && s.isCrossSlot(o, err) {
+		if s.cluster.splitUntil.Store(int64(clock() + refreshInterval)); !s.maySplit(t) {
+			if err != nil {
+				return abortedBy(string(errCrossSlot))
+			}
+			return errCrossSlot
+		}
+		return s.execSplit(t)
 	}
 	if err != nil {
 		return err
@@ -151,17 +176,51 @@ func (s *session) exec(*route, [][]byte) error {
 	return s.relayResults(o.link, t)
 }
 
-// attemptTransaction is like attempt. It waits for the reply to MULTI, because the commands would
-// run individually if the user may not start a transaction.
-func (s *session) attemptTransaction(o *op, t *transaction) error {
-	for i, r := range t.routes {
-		o.link.load(s.scripts.neededBy(r, t.requests[i]))
+// isCrossSlot reports whether a sole shard has rejected a transaction or request for its slots. It
+// then consumes the reply.
+func (s *session) isCrossSlot(o *op, err error) bool {
+	if err != nil {
+		return errors.Is(err, abortedBy(resp.ErrCrossSlot))
 	}
+	if text, _ := o.link.peekError(); errorCode(text) != "CROSSSLOT" {
+		return false
+	}
+	if _, err := o.link.status(); err != nil {
+		s.drop(o.link)
+	}
+	return true
+}
+
+// attemptTransaction is like attempt.
+func (s *session) attemptTransaction(o *op, q *queue) error {
+	l := o.link
+	s.loadScripts(l, q)
 	if err := s.sendAsking(o); err != nil {
 		return err
 	}
-	l := o.link
 	l.send(words("MULTI"))
+	if err := s.awaitMulti(l); err != nil {
+		return err
+	}
+	if err := s.confirmClient(); err != nil {
+		s.drop(l)
+		return err
+	}
+	l.send(append(q.requests, words("EXEC"))...)
+	s.unanswered.add(l, nil)
+	defer s.unanswered.clear()
+	return s.receiveTransaction(o, len(q.requests))
+}
+
+func (s *session) loadScripts(l *link, q *queue) {
+	for i, r := range q.routes {
+		l.load(s.scripts.neededBy(r, q.requests[i]))
+	}
+}
+
+// awaitMulti reads the reply to MULTI. The commands must wait for it, because they would run
+// individually if the user may not start a transaction.
+func (s *session) awaitMulti(l *link) error {
 	refusal, err := l.status()
 	if err != nil {
 		s.drop(l)
@@ -170,8 +229,13 @@ func (s *session) attemptTransaction(o *op, t *transaction) error {
 	if refusal != "" {
 		return abortedBy(refusal)
 	}
-	l.send(append(t.requests, words("EXEC"))...)
-	for i := 0; i < len(t.requests) && err == nil; i++ {
+	return nil
+}
+
+// receiveTransaction is like receive, for an EXEC that follows n queued commands.
+func (s *session) receiveTransaction(o *op, n int) (err error) {
+	l, refusal := o.link, ""
+	for i := 0; i < n && err == nil; i++ {
 		var text string
 		text, err = l.status()
 		refusal = cmp.Or(refusal, text)
@@ -210,7 +274,7 @@ func (s *session) relayResults(l *link, t *transaction) error {
 	}
 	var changed []int
 	for i, r := range t.routes {
-		text, err := l.peekError()
+		text, err := l.peekElement()
 		if err != nil {
 			return err
 		}
@@ -220,18 +284,18 @@ func (s *session) relayResults(l *link, t *transaction) error {
 		if r.class == setting && text == "" {
 			changed = append(changed, i)
 		}
-		if code := errorCode(text); code == "MOVED" || code == "ASK" { // from a script; see finishScript
-			s.out.Write(errorReply("ERR " + text))
+		if changed := withoutRedirection(text); changed != text {
+			s.out.Write(errorReply(changed))
 			_, err = l.status()
 		} else {
-			err = copyValues(s.out, l.in, 1)
+			err = s.copyReply(l.in, r.names)
 		}
 		if err != nil {
 			return err
 		}
 	}
 	for _, i := range changed {
-		if err := s.adopt(t.routes[i], t.requests[i], l); err != nil {
+		if err := s.adopt(t.routes[i].Name, t.requests[i], l); err != nil {
 			return err
 		}
 	}

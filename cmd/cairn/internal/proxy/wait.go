@@ -51,6 +51,41 @@ type orphanedWrites struct {
 	reported  time.Duration // the clock value at which a request last failed because of them, or 0
 }
 
+// releaseWrites keeps the writes of a closed link. After a recall, which another client of a batch
+// can cause, they pass to the next link to the same process.
+func (s *session) releaseWrites(l *link) {
+	if l.writes.last != 0 && l.isAttached() && l.halfClosed.Load() {
+		s.recalled = append(s.recalled, l)
+	} else {
+		s.orphan(l.writes)
+	}
+}
+
+func (s *session) inheritWrites(l *link) {
+	s.recalled = slices.DeleteFunc(s.recalled, func(old *link) bool {
+		if old.addr == l.addr && old.process == l.process {
+			l.writes = old.writes
+		} else if old.addr == l.addr {
+			s.orphan(old.writes)
+		}
+		return old.addr == l.addr
+	})
+}
+
+// replaceRecalledLinks leaves each write on an open link, or orphaned.
+func (s *session) replaceRecalledLinks() {
+	for _, l := range slices.Concat(s.links, s.recalled) {
+		if l.halfClosed.Load() {
+			s.drop(l)
+			s.responsiveLink(l.addr, clock())
+		}
+	}
+	for _, l := range s.recalled {
+		s.orphan(l.writes)
+	}
+	s.recalled = nil
+}
+
 func (s *session) orphan(w writeState) {
 	if w.last == 0 {
 		return
@@ -80,6 +115,7 @@ func (s *session) checkOrphans(args [][]byte) error {
 // it has reported orphaned writes, it keeps failing until the client writes again.
 func (s *session) wait(_ *route, args [][]byte) error {
 	var links []*link
+	s.replaceRecalledLinks()
 	for _, l := range slices.Clone(s.links) {
 		if o := s.orphans; o != nil && o.reported != 0 && l.writes.last > o.reported {
 			s.orphans = nil
@@ -114,7 +150,10 @@ func (s *session) waitOn(links []*link, args [][]byte) (replies []value, failure
 	for _, l := range links {
 		s.awaitBlocked(l)
 		switch v, err := s.buffer(l); {
+		case l.halfClosed.Load() && err != nil:
+			return nil, errClientGone
 		case err != nil || isDemotion(v):
+			s.orphan(l.writes)
 			s.drop(l)
 		case v.isError():
 			failure = cmp.Or(failure, v.err())

@@ -1,0 +1,65 @@
+package proxy
+
+import (
+	"context"
+	"strings"
+	"time"
+)
+
+// feed is a link that carries messages as well as replies.
+type feed struct {
+	link   *link
+	detach func() bool
+	// leaving is set once the node has asked its subscribers to move. It belongs to the link's reader.
+	leaving bool
+}
+
+type feedItem uint8
+
+const (
+	feedReply feedItem = iota
+	feedMessage
+	feedNotice // leavingNotice
+)
+
+// newFeed closes the link when h is replaced, because a node that has left gets no messages. It
+// allows time for a move first.
+func newFeed(l *link, h *hub) *feed {
+	var grace time.Duration
+	if l.isAttached() {
+		grace = hubGrace
+	}
+	return &feed{link: l, detach: context.AfterFunc(h.replaced, func() { time.AfterFunc(grace, l.abort) })}
+}
+
+func (s *session) closeFeed(f *feed) {
+	f.detach()
+	s.drop(f.link)
+}
+
+// peek waits for the next item. It consumes only a notice, or a message's stamp.
+func (f *feed) peek(st *stamps) (feedItem, error) {
+	const message, patternMessage = "3\r\n$7\r\nmessage\r", "4\r\n$8\r\npmessage"
+	in := f.link.in
+	st.present, st.duplicate = false, false
+	b, err := in.Peek(len(stampPrefix))
+	switch {
+	case err != nil:
+		return 0, err
+	case string(b) == stampPrefix:
+		if b, err = in.ReadSlice('\n'); err == nil {
+			st.note(b[len(stampPrefix):])
+		}
+		return feedMessage, err
+	case strings.HasPrefix(leavingNotice, string(b)):
+		f.leaving = true
+		_, err = in.ReadSlice('\n')
+		return feedNotice, err
+	case b[0] != '*' && b[0] != '>' || b[1] != '3' && b[1] != '4':
+		return feedReply, nil
+	}
+	if b, err = in.Peek(1 + len(message)); string(b[1:]) == message || string(b[1:]) == patternMessage {
+		return feedMessage, err
+	}
+	return feedReply, err
+}

@@ -1,0 +1,78 @@
+package proxy
+
+import (
+	"bytes"
+	"slices"
+	"strconv"
+
+	"github.com/cairndb/cairn/server/glob"
+)
+
+// Keyspace notifications name a key in their channel or in their message. In a namespace, they lose
+// the prefix, and those for other keys are dropped. Other channels are shared by all clients.
+
+// notificationKind returns the name before the database number, such as "keyspace", and the index
+// of the text after that number. It returns "" for a channel that does not have this form.
+func notificationKind(channel []byte) (kind string, rest int) {
+	head, _, ok := bytes.Cut(channel, []byte("__:"))
+	name, _, hasDB := bytes.Cut(head, []byte("@"))
+	if name, reserved := bytes.CutPrefix(name, []byte("__")); ok && hasDB && reserved {
+		return string(name), len(head) + len("__:")
+	}
+	return "", 0
+}
+
+// insertion returns the text that a subscription's name gains on the node, and its index in
+// either form. A pattern is widened, because it can match several kinds of channel.
+func (n *namespace) insertion(name []byte, isPattern bool) (at int, text []byte) {
+	if isPattern {
+		if colon := bytes.IndexByte(name, ':'); colon > 0 && bytes.HasPrefix(name, []byte("__")) {
+			if bar := bytes.IndexByte(name, '|'); bar > colon && bytes.HasPrefix(name, []byte("__subkeyspaceevent")) {
+				colon = bar
+			}
+			return colon + 1, []byte("*")
+		}
+		return 0, nil
+	}
+	switch kind, rest := notificationKind(name); kind {
+	case "keyspace", "subkeyspace", "subkeyspaceitem":
+		return rest, n.prefix
+	case "subkeyspaceevent":
+		return rest + bytes.IndexByte(name[rest:], '|') + 1, n.prefix
+	}
+	return 0, nil
+}
+
+func (n *namespace) toNode(name []byte, isPattern bool) []byte {
+	at, text := n.insertion(name, isPattern)
+	return slices.Concat(name[:at], text, name[at:])
+}
+
+// toClient undoes toNode. It reports false for a channel of another namespace.
+func (n *namespace) toClient(name []byte, isPattern bool) ([]byte, bool) {
+	at, text := n.insertion(name, isPattern)
+	rest, ok := bytes.CutPrefix(name[at:], text)
+	return slices.Concat(name[:at], rest), ok
+}
+
+// translateMessage rewrites the elements of a message or pmessage in place, and reports whether the
+// client may see it.
+func (n *namespace) translateMessage(fields [][]byte) (ok bool) {
+	channel, payload := &fields[len(fields)-2], &fields[len(fields)-1]
+	switch kind, _ := notificationKind(*channel); kind {
+	case "keyevent":
+		*payload, ok = bytes.CutPrefix(*payload, n.prefix)
+	case "subkeyevent": // LENGTH:KEY|FIELDS
+		digits, rest, _ := bytes.Cut(*payload, []byte(":"))
+		length, _ := strconv.Atoi(string(digits))
+		rest, ok = bytes.CutPrefix(rest, n.prefix)
+		*payload = append([]byte(strconv.Itoa(length-len(n.prefix))+":"), rest...)
+	default:
+		*channel, ok = n.toClient(*channel, false)
+	}
+	if ok && len(fields) == 4 {
+		fields[1], _ = n.toClient(fields[1], true)
+		return len(*channel) == 0 || glob.Match(fields[1], *channel, false)
+	}
+	return ok
+}

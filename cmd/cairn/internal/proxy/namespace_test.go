@@ -1,0 +1,78 @@
+package proxy
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/cairndb/cairn/cmd/cairn/internal/remote"
+)
+
+func (f fixture) startNamespaces(t *testing.T) *testProxy {
+	t.Helper()
+	f.onNodes(t, `ACL SETUSER jobs on nopass ~{q}* &* +@all => OK; ACL SETUSER wide on nopass ~{q}* ~other* +@all => OK
+		ACL SETUSER narrow on nopass ~{q}* +scan +unlink => OK`)
+	return startProxy(t, f.nodes[0].Addr(), func(o *Options) {
+		o.Namespaces = map[string]remote.Namespace{"jobs": "{q}", "wide": "{q}", "narrow": "{q}"}
+	})
+}
+
+func testNamespace(t *testing.T, f fixture) {
+	p, outside := f.startNamespaces(t), connect(t, f.addr)
+	outside.play("MSET a outside q outside x{q} outside => OK")
+	connect(t, p.addr).play("AUTH wide x => -NOPERM ...~{q}*...; GET a => " + closed)
+	for _, protocol := range []string{"2", "3"} {
+		c := connect(t, p.addr)
+		c.play(`HELLO ` + protocol + ` AUTH jobs x => ...; GET a => nil; MSETNX a 1 {x}b 2 => 1; RENAME {x}b b => OK
+			WATCH a b => OK; MULTI => OK; RPUSH l a b {q}v => QUEUED; BRPOP none l 0 => QUEUED; INCR a => QUEUED; EXEC => [3 [l {q}v] 2]
+			SORT l BY nosort GET # GET * => [a 2 b 2]; BLPOP none l 0 => [l a]; LMPOP 2 none l LEFT => [l [b]]; LMPOP 1 l LEFT => nil
+			ZADD z 1 m => 1; BZPOPMIN z 0 => [z m 1]; XADD s 1-1 f v => 1-1; XREAD STREAMS none s 0 0 => ...[s [[1-1 [f v]]]]...
+			XPENDING s g => -NOGROUP No such key 's' ...
+			TS.CREATE t => OK; TS.CREATE u => OK; TS.CREATERULE t u AGGREGATION sum 5 => OK
+			TS.INFO t => ...sourceKey nil rules ...[u ...; TS.INFO u DEBUG => ...sourceKey t ...keySelfName u ...
+			EVAL return~~redis.call('get',KEYS[1]) 1 a => 2; EVAL return~~redis.call('del','q') 0 => -...
+			KEYS a* => [a]; DBSIZE => 5; RANDOMKEY => -ERR ...in a namespace...; FT._LIST => -ERR ...in a namespace...
+			MULTI => OK; FLUSHDB => -ERR ...; DISCARD => OK; FLUSHDB x => -ERR syntax error`)
+		narrow := connect(t, p.addr)
+		narrow.play("AUTH narrow x => OK; FLUSHDB => -NOPERM ...; KEYS * => -NOPERM ...; DBSIZE => -NOPERM ...")
+		if t.Failed() {
+			return
+		}
+		for _, c := range []testClient{c, narrow} {
+			if got := strings.Join(c.scanAll("COUNT", "2"), " "); got != "a b s t u" {
+				t.Errorf("SCAN found %s", got)
+			}
+		}
+		outside.play("MGET {q}a {q}b => [2 2]")
+		c.play("SELECT 1 => OK")
+		fill(c, "k", 2*namespacePage)
+		c.play(`DBSIZE => 2000; FLUSHDB => OK; DBSIZE => 0; SET a 1 => OK; FLUSHALL => OK; GET a => nil
+			CLIENT INFO => ...db=1 ...; RESET => RESET; GET a => outside; DBSIZE => 3`)
+	}
+}
+
+func testNamespaceEvents(t *testing.T, f fixture) {
+	p := f.startNamespaces(t)
+	f.onNodes(t, "CONFIG SET notify-keyspace-events KEhSTIV => OK")
+	defer f.onNodes(t, "CONFIG SET notify-keyspace-events h => OK")
+	want := map[testClient]string{}
+	for request, message := range map[string]string{
+		"SUBSCRIBE __keyspace@0__:h":                "__keyspace@0__:h hset",
+		"SUBSCRIBE __keyevent@0__:hset":             "__keyevent@0__:hset h",
+		"SUBSCRIBE __subkeyevent@0__:hset":          "__subkeyevent@0__:hset 1:h|1:f",
+		"SUBSCRIBE __subkeyspaceevent@0__:hset|h":   "__subkeyspaceevent@0__:hset|h 1:f",
+		"PSUBSCRIBE __key*__:h":                     "__key*__:h __keyspace@0__:h hset",
+		"PSUBSCRIBE __subkeyspaceevent@0__:hset|h*": "__subkeyspaceevent@0__:hset|h* __subkeyspaceevent@0__:hset|h 1:f",
+		"PSUBSCRIBE *_keyevent*":                    "*_keyevent* __keyevent@0__:hset h",
+		"SUBSCRIBE plain":                           "plain {q}m",
+	} {
+		c := connect(t, p.addr)
+		c.play("AUTH jobs x => OK; " + request + " => [" + strings.ToLower(request) + " 1]")
+		want[c] = "[...message " + message + "]"
+	}
+	connect(t, p.addr).play("HSET x{q}h g v => 1; AUTH jobs x => OK; HSET h f v => 1; PUBLISH plain {q}m => 1")
+	for c, message := range want {
+		if !c.expect(message) {
+			break
+		}
+	}
+}
