@@ -2,6 +2,7 @@ package node
 
 import (
 	"sync"
+	"time"
 
 	"github.com/cairndb/cairn/cluster"
 	"github.com/cairndb/cairn/cluster/slotmap"
@@ -22,6 +23,10 @@ func (n *Node) startRelay() {
 	})
 	n.Cluster.HandleMessages(n.Relay.Serve)
 	n.Relay.Greet()
+	if n.Config.NotifyKeyspaceEvents() != "" && len(n.Cluster.Reachable()) > 0 {
+		// The keys that expired while the node was down wait until it knows the subscribers.
+		n.Store.PauseExpire(time.Now().Add(relay.GreetTimeout))
+	}
 }
 
 // shardChannels tracks slot ownership for shard channels, which are served by the shard that owns

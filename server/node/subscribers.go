@@ -35,10 +35,13 @@ func (n *Node) MoveSubscribers() (wait func()) {
 }
 
 // FlushMessages waits until the reachable nodes have received the messages and the keyspace
-// notifications of this node, or until ctx is done.
+// notifications of this node, or until ctx is done. It is part of a shutdown.
 func (n *Node) FlushMessages(ctx context.Context) {
-	if n.Relay == nil || !n.Relay.HasSubscribers() {
+	if n.Relay == nil || !n.Relay.HasSubscribers() || ctx.Err() != nil {
 		return
+	}
+	if n.Config.NotifyKeyspaceEvents() != "" {
+		n.stopExpiry()
 	}
 	final, cancel := context.WithTimeout(ctx, time.Second) // the writes may never become final
 	defer cancel()
@@ -48,6 +51,19 @@ func (n *Node) FlushMessages(ctx context.Context) {
 		}
 	}
 	n.SyncRelay(ctx, relay.Publications)
+}
+
+// stopExpiry leaves expired keys to the next process or primary, which can still notify subscribers.
+func (n *Node) stopExpiry() {
+	n.PinStore()
+	defer n.UnpinStore()
+	if n.Loading() || n.Store.Following() {
+		return
+	}
+	n.Store.SetActiveExpire(false)
+	txn := n.Store.NewTxn()
+	defer txn.Discard()
+	txn.LockWorld() // waits for the deletions in progress
 }
 
 // SyncRelay waits for relay.Relay.Sync, or until ctx is done.

@@ -16,6 +16,8 @@ import (
 // once it has reconnected.
 
 const (
+	// GreetTimeout is how long Greet waits for the peers.
+	GreetTimeout = ackTimeout
 	// welcomePoll is how often a greeted node checks its link, and retries if it has failed.
 	welcomePoll = 10 * time.Millisecond
 	// returnTimeout is how long a greeting overrides the report that its sender has failed.
@@ -26,7 +28,7 @@ const (
 func (r *Relay) Greet() {
 	r.wg.Go(func() {
 		defer close(r.greeted)
-		ctx, cancel := context.WithTimeout(r.ctx, ackTimeout)
+		ctx, cancel := context.WithTimeout(r.ctx, GreetTimeout)
 		defer cancel()
 		var greetings sync.WaitGroup
 		for _, id := range r.o.Peers() {
@@ -67,7 +69,7 @@ func (r *Relay) welcome(id slotmap.NodeID) {
 	if l == nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(l.ctx, ackTimeout)
+	ctx, cancel := context.WithTimeout(l.ctx, GreetTimeout)
 	defer cancel()
 	for !l.acks.reached(seq) && ctx.Err() == nil {
 		wake.Notify(l.redial)
