@@ -21,7 +21,7 @@ func (f fixture) pause(t *testing.T) testClient {
 
 func awaitPaused(t *testing.T, node testClient, n int) {
 	t.Helper()
-	poll.Until(t, fmt.Sprint(n, " connections are paused"), func() bool { return strings.Count(node.do("CLIENT LIST"), "flags=b") == n })
+	poll.Until(t, fmt.Sprint(n, " connections are paused"), func() bool { return strings.Count(node.do("CLIENT LIST"), "b db=") == n })
 }
 
 func testDepartures(t *testing.T, f fixture) {
