@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"unique"
 
 	"github.com/cairndb/cairn/server/command"
 )
@@ -67,8 +66,8 @@ type share struct {
 }
 
 type batchKey struct {
-	settings unique.Handle[string]
-	writes   bool
+	tenant         tenant // has an IP address only for logins
+	writes, logins bool
 }
 
 type batch struct {
@@ -126,7 +125,7 @@ func (s *session) offer(r *round, sh *share) {
 	if bytes <= maxCopied && s.scratch.add(maxShareReplies) {
 		sh.done, sh.overflow.usage = &r.batched, &s.usage
 		r.batched.Add(1)
-		sh.link.node.batches.join(batchKey{s.identity(), sh.effects&once != 0}, sh, bytes)
+		sh.link.node.batches.join(batchKey{tenant: tenant{settings: s.identity()}, writes: sh.effects&once != 0}, sh, bytes)
 	}
 }
 

@@ -74,6 +74,7 @@ func (t *timeout) apply(args [][]byte) [][]byte {
 // side, so does the link, and the node reacts as it would to the client.
 func (s *session) awaitBlocked(l *link) {
 	s.publishProfile()
+	s.lowerFence()
 	if s.out.Flush() != nil {
 		s.client.leave()
 	}

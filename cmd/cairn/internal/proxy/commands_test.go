@@ -5,6 +5,7 @@ import (
 	"io"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/cairndb/cairn/tools/poll"
 	"github.com/cairndb/cairn/tools/testnode"
@@ -34,7 +35,7 @@ func (f fixture) awaitBlocked(t *testing.T, n int) {
 // TestCluster runs the tests that can share a cluster.
 func TestCluster(t *testing.T) {
 	testnode.Parallel(t)
-	nodes := testnode.StartCluster(t, 3, "--cluster-databases", "4")
+	nodes := testnode.StartCluster(t, 3, "--cluster-databases", "4", "--login-max-wait", "0")
 	for name, test := range map[string]func(*testing.T, fixture){
 		"commands": testCommands, "transactions": testTransactions, "scan": testScan, "pubsub": testPubSub,
 		"blocking": testBlocking, "search": testSearch, "malformed": testMalformed, "users": testUsers,
@@ -43,6 +44,7 @@ func TestCluster(t *testing.T) {
 		"mixed batches": testMixedBatches, "departures": testDepartures, "half-close": testHalfClose, "reuse": testReuse,
 		"failed select": testFailedSelect, "client list": testClientList, "whole keyspace": testWholeKeyspace,
 		"namespace": testNamespace, "namespace events": testNamespaceEvents, "split transactions": testSplitTransactions,
+		"concurrent logins": testConcurrentLogins, "unconfirmed subscriptions": testUnconfirmedSubscriptions,
 		"recalled batch": testRecalledBatch, "several proxies": testSeveralProxies,
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -222,6 +224,31 @@ func testPubSub(t *testing.T, f fixture) {
 		SUBSCRIBE x => [subscribe x 1]; RESET => RESET; PING => PONG`)
 	f.onNodes(t, "CLIENT KILL TYPE pubsub => ...")
 	three.expect(closed)
+}
+
+func testUnconfirmedSubscriptions(t *testing.T, f fixture) {
+	c := connect(t, f.addr)
+	c.play(`SUBSCRIBE x => [subscribe x 1]; UNSUBSCRIBE => [unsubscribe x 0]; SUBSCRIBE y => [subscribe y 1]; NOPE => -ERR unknown...
+		UNSUBSCRIBE y => [unsubscribe y 0]; GET a => nil; SUBSCRIBE z => [subscribe z 1]`)
+	hub := f.cluster.hub.Load().addr
+	f.cluster.leaveHub(hub)
+	node := connect(t, hub)
+	poll.Until(t, "the subscription has moved", func() bool { return node.do("PUBSUB NUMSUB z") == "[z 0]" })
+	node.play("PUBLISH z m => 0")
+	c.expect("[message z m]")
+}
+
+func TestReadWaitsForEarlierSubscription(t *testing.T) {
+	t.Parallel()
+	n := startFakeNode(t, held, "+v")
+	p := startProxy(t, n.addr)
+	reader, began := connect(t, p.addr), time.Now()
+	connect(t, p.addr).send("SUBSCRIBE result")
+	poll.Until(t, "the node has the subscription", func() bool { return n.received() != "" })
+	if reader.play("GET result => v"); time.Since(began) < fenceTimeout {
+		t.Error("the read has overtaken the subscription")
+	}
+	close(n.release)
 }
 
 func testBlocking(t *testing.T, f fixture) {

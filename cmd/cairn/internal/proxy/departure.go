@@ -17,8 +17,9 @@ import (
 // and closed only then, has given up.
 
 const (
-	// presenceInterval is how long the result of checking an open connection is reused.
-	presenceInterval = 5 * time.Millisecond
+	// Input that was read less than promptTime ago needs no check, if there was one in the last
+	// checkLifetime. That saves a busy client a system call per write.
+	promptTime, checkLifetime = 5 * time.Millisecond, 100 * time.Millisecond
 	// signLifetime leaves a busy proxy the time to connect to a node.
 	signLifetime = 500 * time.Millisecond
 	// minWait distinguishes a client that waits for a reply from one that closes after sending.
@@ -46,7 +47,7 @@ func (s *session) confirmRetry(e effect) error {
 
 func (s *session) confirmClientWithin(lifetime time.Duration) error {
 	c, now := s.client, clock()
-	if !c.closed.Load() && now-time.Duration(c.waited.Load()) < presenceInterval {
+	if !c.closed.Load() && now-c.readAt < promptTime && now-time.Duration(c.waited.Load()) < checkLifetime {
 		return nil
 	}
 	peer := c.checkPeer()

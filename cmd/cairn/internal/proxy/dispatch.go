@@ -11,6 +11,16 @@ func (s *session) dispatch(args [][]byte) error {
 	if err != nil {
 		return s.rejectRequest(err)
 	}
+	if r.class == subscribes && s.transaction == nil {
+		return r.run(s, r, args)
+	}
+	if err := s.confirmSubscriptions(); err != nil {
+		return err
+	}
+	if s.awaitsFences && (r.usesDatabase || r.class == onHub) {
+		s.awaitsFences = false
+		s.awaitFences()
+	}
 	if s.subscription != nil && !s.resp3 && (r.run == nil || r.Flags&command.AllowSubscribed == 0) {
 		return s.forwardToSubscription(args)
 	}

@@ -3,15 +3,16 @@ package proxy
 import (
 	"context"
 	"strings"
+	"sync/atomic"
 	"time"
 )
 
 // feed is a link that carries messages as well as replies.
 type feed struct {
-	link   *link
-	detach func() bool
-	// leaving is set once the node has asked its subscribers to move. It belongs to the link's reader.
-	leaving bool
+	link    *link
+	detach  func() bool
+	leaving atomic.Bool // the subscription should move
+	nudged  bool        // the next reply only wakes the reader; guarded by session.outMu
 }
 
 type feedItem uint8
@@ -22,14 +23,23 @@ const (
 	feedNotice // leavingNotice
 )
 
-// newFeed closes the link when h is replaced, because a node that has left gets no messages. It
-// allows time for a move first.
-func newFeed(l *link, h *hub) *feed {
-	var grace time.Duration
-	if l.isAttached() {
-		grace = hubGrace
-	}
-	return &feed{link: l, detach: context.AfterFunc(h.replaced, func() { time.AfterFunc(grace, l.abort) })}
+// newFeed ends the feed when h is replaced, because a node that has left gets no messages.
+func (s *session) newFeed(l *link, h *hub) *feed {
+	f := &feed{link: l}
+	f.detach = context.AfterFunc(h.replaced, func() {
+		if !l.isAttached() {
+			l.abort()
+			return
+		}
+		time.AfterFunc(hubGrace, l.abort)
+		s.outMu.Lock()
+		defer s.outMu.Unlock()
+		if sub := s.subscription; sub != nil && sub.feed == f && !f.leaving.Swap(true) && !sub.awaited {
+			f.nudged = true
+			l.send(words("PING"))
+		}
+	})
+	return f
 }
 
 func (s *session) closeFeed(f *feed) {
@@ -52,7 +62,7 @@ func (f *feed) peek(st *stamps) (feedItem, error) {
 		}
 		return feedMessage, err
 	case strings.HasPrefix(leavingNotice, string(b)):
-		f.leaving = true
+		f.leaving.Store(true)
 		_, err = in.ReadSlice('\n')
 		return feedNotice, err
 	case b[0] != '*' && b[0] != '>' || b[1] != '3' && b[1] != '4':

@@ -34,8 +34,9 @@ type link struct {
 	detach func() bool
 
 	// process identifies the node's process. It is empty for an older node, which lacks CAIRN.PROXY.
-	process string
-	tenant  tenant // the last one, if the link has been in the pool
+	process     string
+	tenant      tenant // the last one, if the link has been in the pool
+	smallWrites int64  // of that tenant's client
 
 	opened, used, checked, greeted, loginAt time.Duration // clock values
 	sending                                 sync.WaitGroup

@@ -3,6 +3,7 @@ package proxy
 import (
 	"context"
 	"net/netip"
+	"runtime"
 	"slices"
 	"sync"
 	"time"
@@ -50,6 +51,7 @@ func (s *session) keepLinks() {
 			return false
 		}
 		l.tenant, l.used, l.writes, l.scripts = owner, now, writeState{}, nil
+		l.smallWrites = s.client.smallWrites
 		l.interchangeable.Store(false)
 		s.pool.idle[l.addr] = append(s.pool.idle[l.addr], l)
 		s.stats.idleLinks.Add(1)
@@ -133,7 +135,8 @@ func (s *session) resumeLogin(args [][]byte) *link {
 		}
 		return nil
 	}
-	if l.interchangeable.Store(true); s.repeatSetting(l, args) != nil {
+	s.client.smallWrites = l.smallWrites // a short connection would never qualify for batches
+	if l.interchangeable.Store(true); !s.repeatLogin(l, args) {
 		s.drop(l)
 		return nil
 	}
@@ -141,6 +144,23 @@ func (s *session) resumeLogin(args [][]byte) *link {
 	l.loginAt = clock()
 	s.links = append(s.links, l)
 	return l
+}
+
+// repeatLogin reports whether a node still accepts the AUTH of a link's last tenant.
+func (s *session) repeatLogin(l *link, args [][]byte) bool {
+	if !s.mayBatch() || s.hasNewPassword(args) || sizeOf(args) > maxCopied {
+		return s.repeatSetting(l, args) == nil
+	}
+	o := &op{args: args, slot: anyNode}
+	sh := &share{link: l, ops: []*op{o}, done: new(sync.WaitGroup)}
+	sh.done.Add(1)
+	if l.node.batches.join(batchKey{tenant: l.tenant, logins: true}, sh, sizeOf(args)); sh.leads {
+		runtime.Gosched()
+		l.node.batches.seal(sh.batch)
+		sh.batch.run()
+	}
+	sh.done.Wait()
+	return o.err == nil && !o.reply.isError()
 }
 
 // expireLinks closes links that stay idle, until ctx is done.

@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"sync"
 	"testing"
 
 	"github.com/cairndb/cairn/tools/testnode"
@@ -42,5 +43,28 @@ func TestIdleLinksGrantNoAccess(t *testing.T) {
 		connect(t, p.addr).play(script + "; QUIT => OK")
 		p.awaitSessions(t, 0)
 		admin.play("CONFIG SET requirepass secret => OK")
+	}
+}
+
+// testConcurrentLogins has enough short connections for their logins to travel in batches.
+func testConcurrentLogins(t *testing.T, f fixture) {
+	for _, password := range []string{"old", "new"} {
+		f.onNodes(t, "ACL SETUSER a reset on ~a +get >"+password+" => OK; ACL SETUSER b reset on ~b +get >old => OK")
+		scripts := []string{"AUTH a old => OK; GET a => nil; GET b => -NOPERM ...", "AUTH b old => OK; GET a => -NOPERM ..."}
+		visits := 60
+		if password == "new" {
+			scripts[0], visits = "AUTH a old => -WRONGPASS ...", 1
+		}
+		var wg sync.WaitGroup
+		for id := range 2 * minBatchingClients {
+			wg.Go(func() {
+				for range visits {
+					c := connect(t, f.addr)
+					c.play(scripts[id%2])
+					c.Close()
+				}
+			})
+		}
+		wg.Wait()
 	}
 }

@@ -84,6 +84,7 @@ type Proxy struct {
 	budget     budget
 	spill      spillSpace
 	pool       pool
+	fences     fences
 	sessions   registry
 	namespaces map[string]*namespace // by user
 	scripts    scriptCache
@@ -101,7 +102,7 @@ func New(ctx context.Context, o Options) (*Proxy, error) {
 	p.budget.limit, p.budget.turn, p.budget.evict = bufferLimit(o.Memory), make(chan struct{}, 1), p.sessions.evict
 	p.spill.limit, p.spill.logger = o.SpillLimit, o.Logger
 	p.pool.idle, p.sessions.connected = map[string][]*link{}, map[int64]*session{}
-	p.namespaces = map[string]*namespace{}
+	p.namespaces, p.fences.raised = map[string]*namespace{}, map[application][]*fence{}
 	for user, prefix := range o.Namespaces {
 		p.namespaces[user] = newNamespace(prefix)
 	}

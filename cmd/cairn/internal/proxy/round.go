@@ -79,7 +79,7 @@ func (s *session) add(o op) (err error) {
 func (s *session) runRound() error {
 	r := s.round
 	if r == nil {
-		return nil
+		return s.confirmSubscriptions()
 	}
 	s.round = nil
 	err := s.answerRound(r)

@@ -25,6 +25,7 @@ const (
 	everywhere         // on several shards; in a transaction only if there is just one
 	setting            // on all links of the session
 	special            // not in a transaction
+	subscribes         // on the subscription's link; not in a transaction
 	control            // immediately, even in a transaction
 	refused
 )
@@ -76,7 +77,7 @@ func rules() []rule {
 		{setting, (*session).changeSetting, "client|setname client|setinfo client|no-touch client|no-evict"},
 		{setting, (*session).selectDatabase, "select"},
 		{special, (*session).changeSetting, "auth hello"},
-		{special, (*session).subscribe, "subscribe psubscribe unsubscribe punsubscribe"},
+		{subscribes, (*session).subscribe, "subscribe psubscribe unsubscribe punsubscribe"},
 		{special, (*session).info, "info"},
 		{special, (*session).role, "role"},
 		{special, (*session).clientID, "client|id"},

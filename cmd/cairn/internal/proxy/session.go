@@ -67,7 +67,10 @@ type session struct {
 	transaction   *transaction
 	watch         *watch
 	subscription  *subscription
-	publisherSlot int // see prepareScript
+	fence         *fence
+	subscribing   bool // since the fence was raised or renewed
+	awaitsFences  bool // the last input has not passed awaitFences
+	publisherSlot int  // see prepareScript
 
 	usage                       usage
 	inputMemory, settingsMemory account
@@ -104,6 +107,7 @@ func newSession(running, draining context.Context, p *Proxy, conn net.Conn) *ses
 
 func (s *session) run() {
 	s.outMu.Lock()
+	defer s.outMu.Unlock()
 	err := s.serve()
 	if s.ctx.Err() != nil {
 		err = context.Cause(s.ctx)
@@ -131,6 +135,7 @@ func (s *session) run() {
 // dropState returns the session to the state of a new connection. idle means that no link has an
 // unread reply.
 func (s *session) dropState(idle bool) {
+	s.lowerFence()
 	s.endSubscription()
 	if s.watch != nil {
 		s.drop(s.watch.link)
@@ -229,6 +234,9 @@ func (s *session) read() error {
 		_ = s.fail(errMemory)
 		return errMemory
 	}
+	if s.fence != nil {
+		return s.readFenced()
+	}
 	s.outMu.Unlock()
 	defer s.outMu.Lock()
 	n, err := s.client.read(s.in.Space(minRead), 0)
@@ -254,6 +262,7 @@ func (s *session) reserveInput() bool {
 func (s *session) serveBuffered() error {
 	var count int64
 	defer func() { s.stats.requests.Add(count) }()
+	s.awaitsFences = true
 	for ; s.denied == nil; count++ {
 		if trusted := s.login != loginRequired; trusted != s.in.Limits.Authenticated {
 			s.in.Limits.Authenticated = trusted

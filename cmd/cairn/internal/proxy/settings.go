@@ -3,6 +3,7 @@ package proxy
 import (
 	"crypto/sha256"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -43,7 +44,18 @@ type settings struct {
 // identity is equal for sessions whose links a node treats alike.
 func (s *settings) identity() unique.Handle[string] {
 	if s.cachedIdentity == (unique.Handle[string]{}) {
-		sum := sha256.Sum256(fmt.Appendf(nil, "%t %q %q %q", s.resp3, s.auth, s.db, s.options))
+		requests := [][][]byte{s.auth, s.db}
+		for _, name := range slices.Sorted(maps.Keys(s.options)) {
+			requests = append(requests, s.options[name])
+		}
+		b := strconv.AppendBool(make([]byte, 0, 256), s.resp3)
+		for _, args := range requests {
+			b = appendHeader(b, '*', int64(len(args)))
+			for _, arg := range args {
+				b = append(appendHeader(b, '$', int64(len(arg))), arg...)
+			}
+		}
+		sum := sha256.Sum256(b)
 		s.cachedIdentity = unique.Make(string(sum[:]))
 	}
 	return s.cachedIdentity

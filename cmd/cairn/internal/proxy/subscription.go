@@ -15,6 +15,8 @@ type subscription struct {
 	*feed
 	channels, patterns map[string]struct{} // as the node knows them
 	memory             account
+	unconfirmed        []change
+	unconfirmedBytes   int
 
 	stamps stamps // belongs to the goroutine
 
@@ -25,8 +27,24 @@ type subscription struct {
 	awaited, ended bool
 }
 
-// subscribe serves SUBSCRIBE, PSUBSCRIBE, UNSUBSCRIBE and PUNSUBSCRIBE.
+// change is a request to subscribe or unsubscribe.
+type change struct {
+	isPattern, adds bool
+	names           int
+}
+
+// subscribe serves SUBSCRIBE, PSUBSCRIBE, UNSUBSCRIBE and PUNSUBSCRIBE. Consecutive ones are
+// pipelined, because the node waits for its peers before it confirms them.
 func (s *session) subscribe(r *route, args [][]byte) error {
+	if s.round != nil {
+		if err := s.runRound(); err != nil {
+			return err
+		}
+	}
+	if s.login != loginRequired {
+		s.raiseFence()
+		s.subscribing = true
+	}
 	isPattern := r.Name[0] == 'p'
 	for i := 1; i < len(args) && s.namespace != nil; i++ {
 		args[i] = s.namespace.toNode(args[i], isPattern)
@@ -37,15 +55,36 @@ func (s *session) subscribe(r *route, args [][]byte) error {
 		return err
 	}
 	sub := s.subscription
+	sub.unconfirmed = append(sub.unconfirmed, change{isPattern, !strings.Contains(r.Name, "unsub"), len(args) - 1})
+	if sub.unconfirmedBytes += sizeOf(args); sub.unconfirmedBytes > maxCopied {
+		return s.confirmSubscriptions()
+	}
+	return nil
+}
+
+// confirmSubscriptions relays the outstanding replies to subscribe. It never returns a replyError.
+func (s *session) confirmSubscriptions() error {
+	sub := s.subscription
+	if sub == nil {
+		return nil
+	}
+	for _, c := range sub.unconfirmed {
+		if err := s.confirmChange(sub, c); err != nil {
+			return err
+		}
+	}
+	if sub.unconfirmed, sub.unconfirmedBytes = nil, 0; len(sub.channels)+len(sub.patterns) == 0 {
+		s.endSubscription()
+	}
+	return nil
+}
+
+func (s *session) confirmChange(sub *subscription, c change) error {
 	set := sub.channels
-	if isPattern {
+	if c.isPattern {
 		set = sub.patterns
 	}
-	confirmations := len(args) - 1
-	if confirmations == 0 {
-		confirmations = max(len(set), 1)
-	}
-	for range confirmations {
+	for range cmp.Or(c.names, len(set), 1) {
 		v, err := s.subscriptionReply()
 		if err != nil {
 			return err
@@ -54,14 +93,11 @@ func (s *session) subscribe(r *route, args [][]byte) error {
 			s.out.Write(v)
 			break
 		}
-		if !sub.update(set, string(v.element(1).text()), !strings.Contains(r.Name, "unsub")) {
+		if !sub.update(set, string(v.element(1).text()), c.adds) {
 			return errors.New(errMemory.Error()) // not a reply, because confirmations are unread
 		}
-		s.writeConfirmation(v, isPattern)
+		s.writeConfirmation(v, c.isPattern)
 		s.discard(v)
-	}
-	if len(sub.channels)+len(sub.patterns) == 0 {
-		s.endSubscription()
 	}
 	return nil
 }
@@ -118,7 +154,7 @@ func (s *session) startSubscription(args [][]byte) error {
 			return retryError{cause: err}
 		}
 		s.subscription = &subscription{
-			feed: newFeed(l, h), channels: map[string]struct{}{}, patterns: map[string]struct{}{},
+			feed: s.newFeed(l, h), channels: map[string]struct{}{}, patterns: map[string]struct{}{},
 			memory: account{usage: &s.usage}, replyReady: make(chan struct{}), replyRead: make(chan struct{}),
 		}
 		go s.relayMessages(s.subscription)
@@ -168,13 +204,16 @@ func (s *session) relayMessages(sub *subscription) {
 		ended := sub.ended
 		switch {
 		case ended:
+		case err == nil && next == feedReply && sub.nudged:
+			next, sub.nudged = feedNotice, false
+			_, err = sub.link.status()
 		case err != nil || next == feedReply && !sub.awaited:
 			_ = s.out.Flush()
 			err = errSubscriptionLost
 		case next == feedMessage:
 			err = s.relayMessage(sub)
 		}
-		for !ended && err == nil && sub.leaving && !sub.awaited {
+		for !ended && err == nil && sub.leaving.Load() && !sub.awaited && !sub.nudged {
 			err = s.moveSubscription(sub)
 		}
 		if !ended && err == nil && sub.link.in.Buffered() == 0 {
@@ -190,7 +229,7 @@ func (s *session) relayMessages(sub *subscription) {
 		}
 		if next == feedReply {
 			sub.replyReady <- struct{}{}
-			if <-sub.replyRead; sub.leaving { // the move has waited for this reply
+			if <-sub.replyRead; sub.leaving.Load() { // the move has waited for this reply
 				next = feedNotice
 				continue
 			}

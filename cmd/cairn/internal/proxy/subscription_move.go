@@ -56,13 +56,15 @@ func (st *stamps) switchNode() {
 // node accepts it, it stays until its link closes.
 func (s *session) moveSubscription(sub *subscription) error {
 	old, denied := sub.feed, s.denied
-	sub.leaving = false
+	sub.leaving.Store(false)
+	s.raiseFence() // requests that arrive now have to wait
+	defer s.lowerFence()
 	for _, h := range s.cluster.successors(old.link.addr) {
 		l, err := s.acquire(h.addr)
 		if s.denied = denied; err != nil {
 			continue
 		}
-		next := newFeed(l, h)
+		next := s.newFeed(l, h)
 		if sub.repeatOn(next) != nil {
 			s.closeFeed(next)
 			continue

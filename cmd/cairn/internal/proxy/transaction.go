@@ -78,12 +78,11 @@ func (s *session) enqueue(r *route, args [][]byte) error {
 	t := s.transaction
 	slot, several := s.slotOf(r, args)
 	crosses := several || slot != t.slot && max(slot, t.slot) < keys.Slots
-	indivisible := slot >= keys.Slots || several && r.merge == 0
-	t.indivisible = t.indivisible || indivisible
+	t.indivisible = t.indivisible || slot >= keys.Slots || several && r.merge == 0
 	switch {
-	case r.class == special || r.class == everywhere && len(s.cluster.view.Load().Shards) > 1:
+	case r.class == special || r.class == subscribes || r.class == everywhere && len(s.cluster.view.Load().Shards) > 1:
 		return notAvailable(r.Name, "in a transaction ")
-	case (crosses || t.spans && indivisible) && !s.mayCrossSlots() && !s.maySplit(t):
+	case (crosses || t.spans) && !s.mayCrossSlots() && !s.maySplit(t):
 		return errCrossSlot
 	case r.Name == "select":
 		if err := s.checkQueuedSelect(args); err != nil {
