@@ -66,6 +66,7 @@ func (c *proxyCmd) Run(out *output, access *accessFlags) error {
 	if err != nil {
 		return fmt.Errorf("%w: choose another address with --listen", err)
 	}
+	tuning.SetGCPercent()
 	tuning.SetHeapLimit(proxy.HeapLimit(o.Memory))
 	log.Info("ready to accept connections", "address", l.Addr().String(), "tls", o.TLS != nil, "version", programVersion())
 	p.Serve(ctx, l)

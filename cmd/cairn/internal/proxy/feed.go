@@ -31,7 +31,7 @@ func (s *session) newFeed(l *link, h *hub) *feed {
 			l.abort()
 			return
 		}
-		time.AfterFunc(hubGrace, l.abort)
+		time.AfterFunc(moveTimeout, l.abort)
 		s.outMu.Lock()
 		defer s.outMu.Unlock()
 		if sub := s.subscription; sub != nil && sub.feed == f && !f.leaving.Swap(true) && !sub.awaited {

@@ -25,6 +25,7 @@ import (
 	"log/slog"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/remote"
@@ -45,7 +46,8 @@ const (
 	// drainTimeout is how long running requests may take after a shutdown has started.
 	drainTimeout = 5 * time.Second
 	// maxRejecting limits the excess connections that are being sent an error.
-	maxRejecting = 64
+	maxRejecting   = 64
+	maxIdleWorkers = 64
 )
 
 // Options configures a Proxy.
@@ -134,11 +136,12 @@ func (p *Proxy) Serve(ctx context.Context, l net.Listener) {
 	}
 	context.AfterFunc(draining, func() { _ = l.Close() })
 
+	workers := &workers{running: &sessions, next: make(chan *session)}
 	rejecting := make(chan struct{}, maxRejecting)
 	for conn := p.accept(ctx, l); conn != nil; conn = p.accept(ctx, l) {
 		s, err := p.admit(running, draining, conn)
 		if err == nil {
-			sessions.Go(s.run)
+			workers.run(s)
 			continue
 		}
 		p.stats.rejectedClients.Add(1)
@@ -150,10 +153,35 @@ func (p *Proxy) Serve(ctx context.Context, l net.Listener) {
 	}
 
 	drain()
+	close(workers.next)
 	defer time.AfterFunc(drainTimeout, abort).Stop()
 	sessions.Wait()
 	abort()
 	background.Wait()
+}
+
+// workers reuses goroutines, because growing a stack is a twentieth of a short session's cost.
+type workers struct {
+	running *sync.WaitGroup
+	idle    atomic.Int32
+	next    chan *session
+}
+
+func (w *workers) run(s *session) {
+	select {
+	case w.next <- s:
+		return
+	default:
+	}
+	w.running.Go(func() {
+		for s != nil {
+			s.run()
+			if s = nil; w.idle.Add(1) <= maxIdleWorkers {
+				s = <-w.next
+			}
+			w.idle.Add(-1)
+		}
+	})
 }
 
 // accept returns the next connection, or nil once l is closed.

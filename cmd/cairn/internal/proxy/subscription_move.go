@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -18,6 +19,8 @@ import (
 const (
 	leavingNotice = "+LEAVING\r\n"
 	stampPrefix   = "+M "
+	// moveTimeout exceeds the time for which a stopping node keeps delivering.
+	moveTimeout = 10 * time.Second
 	// maxOrigins bounds the stamps that a subscription accumulates over many restarts of nodes.
 	maxOrigins = 4096
 )
@@ -88,7 +91,7 @@ func (sub *subscription) repeatOn(f *feed) error {
 	if !l.isAttached() {
 		return errors.ErrUnsupported
 	}
-	_ = l.conn.SetReadDeadline(time.Now().Add(controlTimeout))
+	_ = l.conn.SetReadDeadline(time.Now().Add(moveTimeout / 2))
 	for name, set := range map[string]map[string]struct{}{"SUBSCRIBE": sub.channels, "PSUBSCRIBE": sub.patterns} {
 		if len(set) > 0 {
 			l.send(words(slices.AppendSeq([]string{name}, maps.Keys(set))...))
@@ -122,7 +125,7 @@ func (s *session) drainFeed(sub *subscription) error {
 			return err
 		case next == feedReply:
 			if text, err := l.peekError(); text != "" || err != nil {
-				return errors.Join(err, errors.New(text))
+				return cmp.Or(err, errors.New(text))
 			}
 			return copyValues(io.Discard, l.in, 1)
 		case next == feedNotice:
