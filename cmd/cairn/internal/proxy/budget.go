@@ -107,7 +107,10 @@ type account struct {
 
 // resize reports false, and changes nothing, if the budget lacks the memory. The first granule is
 // always granted, so that a session can make progress.
-func (a *account) resize(size int64) bool {
+func (a *account) resize(size int64) bool { return a.resizeWithReserve(size, smallAccount) }
+
+// resizeWithReserve lets an account of up to small bytes use the budget's reserve.
+func (a *account) resizeWithReserve(size, small int64) bool {
 	held, limit := (size+granule-1)&^(granule-1), a.budget.limit
 	switch {
 	case held == a.held:
@@ -115,7 +118,7 @@ func (a *account) resize(size int64) bool {
 		return true
 	case held == granule:
 		limit = math.MaxInt64
-	case held > smallAccount:
+	case held > small:
 		limit = a.budget.unreserved()
 	}
 	if held < a.held {

@@ -7,7 +7,7 @@ import (
 )
 
 // Requests grow in steps, so many of them could fill the budget and then wait for each other. Once
-// large accounts hold a quarter of it, only one session at a time may therefore grow: the one that
+// large accounts hold an eighth of it, only one session at a time may therefore grow: the one that
 // has the turn. It keeps the turn until its request is complete.
 
 const (
@@ -24,14 +24,27 @@ func (a *account) await(size int64) bool {
 	switch {
 	case size > smallAccount && growth > 0 && a.total.Load()+growth > b.unreserved():
 		return false
-	case growth <= 0, size <= maxIdleInput,
-		size <= smallAccount && b.waiting.Load() < b.limit/3,
-		b.large.Load()+growth <= b.limit/4:
+	case growth <= 0 || !a.needsTurn(size):
 		if a.resize(size) {
 			return true
 		}
 	}
 	return a.awaitTurn(size)
+}
+
+// needsTurn exempts small accounts, and a single value of moderate size, so that they do not queue
+// behind slow uploads.
+func (a *account) needsTurn(size int64) bool {
+	b, growth := a.budget, size-a.held
+	switch {
+	case size <= maxIdleInput:
+		return false
+	case b.used.Load()+growth > b.forAdmission(): // the rest is for the session that has the turn
+		return true
+	case size <= smallAccount || a.held <= maxIdleInput && size <= b.limit/64:
+		return b.waiting.Load() >= b.limit/3
+	}
+	return b.large.Load()+growth > b.limit/8
 }
 
 // reserve is like add, but waits.
@@ -53,8 +66,9 @@ func (a *account) awaitTurn(size int64) bool {
 			return false
 		}
 	}
-	for stuck := 0; !a.resize(size); {
-		if stuck++; b.large.Load() > b.waitingLarge.Load() || stuck > deadlockPolls/2 && b.evict() {
+	for stuck := 0; !a.resizeWithReserve(size, b.limit/32); {
+		// Small accounts can also release enough for a moderate request.
+		if stuck++; b.large.Load() > b.waitingLarge.Load() || stuck > deadlockPolls/2 && b.evict() || size <= b.limit/32 {
 			stuck = min(stuck, deadlockPolls/2)
 		}
 		a.turnStart += memoryPoll // waiting for memory does not use up the turn

@@ -132,13 +132,16 @@ func (s *session) target(v *view, slot int) string {
 	switch slot {
 	case anyNode:
 		for range v.Shards {
-			if !s.cluster.isSilent(v.Shards[s.home%len(v.Shards)].Primary) {
+			if !s.cluster.isSlow(v.Shards[s.home%len(v.Shards)].Primary) {
 				break
 			}
 			s.home++
 		}
 		return v.Shards[s.home%len(v.Shards)].Primary
 	case hubNode:
+		if h := s.cluster.hub.Load(); s.cluster.isSilent(h.addr) {
+			s.cluster.replaceHub(h)
+		}
 		return s.cluster.hub.Load().addr
 	}
 	return v.owner(slot)

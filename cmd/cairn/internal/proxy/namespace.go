@@ -48,10 +48,9 @@ func inNamespace(r route, rules map[string]rule) *route {
 	return &r
 }
 
-// addPrefix rewrites a request in place. It leaves a malformed one for the node to reject.
+// addPrefix rewrites a request in place. A malformed one can still have some keys.
 func (s *session) addPrefix(r *route, args [][]byte) error {
-	var malformed error
-	if s.keys, malformed = r.KeysOf(s.keys[:0], args); malformed != nil || r.Flags&command.Pubsub != 0 {
+	if s.keys, _ = r.KeysOf(s.keys[:0], args); r.Flags&command.Pubsub != 0 {
 		s.keys = s.keys[:0]
 	}
 	if r.Name == "sort" || r.Name == "sort_ro" {

@@ -21,8 +21,8 @@ type node struct {
 	addr string
 	// silentSince and demotedAt are clock values, or 0.
 	silentSince, demotedAt atomic.Int64
-	hung                   atomic.Bool // the last check failed, and not at once
-	checking               atomic.Bool
+	hung                   atomic.Bool            // the last check failed, and not at once
+	checkStart             atomic.Int64           // a clock value, or 0 between the checks of watchNodes
 	ticket                 atomic.Pointer[string] // makes the node accept a client's address
 	outage                 outage
 	batches                openBatches
@@ -75,6 +75,16 @@ func (c *cluster) findNode(addr string) *node {
 func (c *cluster) isSilent(addr string) bool {
 	n := c.findNode(addr)
 	return n != nil && n.silentSince.Load() != 0
+}
+
+// isSlow is true sooner than isSilent, for requests that can choose their node.
+func (c *cluster) isSlow(addr string) bool {
+	n := c.findNode(addr)
+	if n == nil {
+		return false
+	}
+	start := time.Duration(n.checkStart.Load())
+	return n.silentSince.Load() != 0 || start != 0 && clock()-start > controlTimeout/10
 }
 
 func (c *cluster) noteDemotions(old, v *view) {
@@ -219,10 +229,10 @@ func (c *cluster) watchNodes(ctx context.Context) {
 				continue
 			}
 			c.abandonIfHung(n, slices.Contains(primaries, addr))
-			if n.checking.CompareAndSwap(false, true) {
+			if n.checkStart.CompareAndSwap(0, int64(clock())) {
 				wg.Go(func() {
 					c.ping(ctx, addr)
-					n.checking.Store(false)
+					n.checkStart.Store(0)
 				})
 			}
 		}

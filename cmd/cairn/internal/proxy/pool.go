@@ -2,7 +2,9 @@ package proxy
 
 import (
 	"context"
+	"errors"
 	"net/netip"
+	"os"
 	"runtime"
 	"slices"
 	"sync"
@@ -109,7 +111,7 @@ func (s *session) acquire(addr string) (*link, error) {
 		if err == nil {
 			return l, nil
 		}
-		if s.drop(l); isReplyError(err) {
+		if s.drop(l); isReplyError(err) || errors.Is(err, os.ErrDeadlineExceeded) {
 			return nil, err
 		}
 	}

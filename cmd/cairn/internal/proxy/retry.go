@@ -178,9 +178,7 @@ func (s *session) noteFailure(slot int, addr string, failure retryError, next wi
 	case failure.rejection == resp.ErrNodeStopping:
 		s.cluster.leaveHub(addr)
 	case failure.cause != nil:
-		if s.cluster.ping(s.ctx, addr); s.cluster.isSilent(addr) {
-			s.cluster.replaceHub(h)
-		}
+		s.cluster.ping(s.ctx, addr) // target replaces a silent hub
 	}
 }
 

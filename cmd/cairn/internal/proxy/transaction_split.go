@@ -76,8 +76,8 @@ func (s *session) divide(t *transaction) (parts []*part, commands []splitCommand
 			return nil, nil, errMemory
 		case !several:
 			add(slot, args)
-		case !s.hasWholeGroups(args):
-			return nil, nil, wrongArity(r.Name)
+		case !s.hasWholeGroups(args): // fails in EXEC, like the original
+			add(slot, append(args[:3:3], args[1]))
 		default:
 			c.split = &splitRequest{merge: r.merge}
 			c.split.divide(args, s.keys, add)
