@@ -3,11 +3,11 @@ package server
 import "time"
 
 // A client that times out closes its connection, and may then send a newer write on another one.
-// Its waiting request must not run afterwards. But a disconnect looks like a half-close, after which
-// a client still expects its replies. The cause of the wait therefore decides:
+// Its waiting request must not run afterwards. But a disconnect looks like a half-close, after
+// which a client still expects its replies. The cause of the wait therefore decides:
 //
 //   - A request that is paused or blocked is discarded immediately, as in Redis.
-//   - A request at a gate, where Redis would not wait, is discarded once it has waited for gateGrace.
+//   - A request at a gate, where Redis would not wait, is discarded after gateGrace.
 //   - A request that only waits for its turn (for locks, memory, the disk or indexing) runs, as it
 //     would on a busy Redis.
 //

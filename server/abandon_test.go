@@ -84,6 +84,18 @@ func TestPausedRequestOfDepartedClientIsDiscarded(t *testing.T) {
 	})
 }
 
+func TestDiscardedInputCausesNoReset(t *testing.T) {
+	mainDrivers(t, func(t *testing.T, s setup) {
+		srv := start(t, s)
+		c := srv.dial()
+		send(t, c, "PING", "BLPOP list 0")
+		srv.untilWaiting(1)
+		send(t, c, "PING")
+		halfClose(c)
+		expectLast(t, c, "+PONG")
+	})
+}
+
 func TestPipelineBehindPausedRequestRunsInOrder(t *testing.T) {
 	allTransports(t, func(t *testing.T, srv *testServer, dial func() *wire.Conn) {
 		const requests = 300
@@ -137,6 +149,12 @@ func TestAbandonedLoginIsDiscardedAndAudited(t *testing.T) {
 			events, _ := os.ReadFile(file)
 			return strings.Contains(string(events), "guessed")
 		})
+		expect(t, srv.dial(), "CONFIG SET login-max-wait 300", "+OK")
+		c = srv.dial()
+		send(t, c, "AUTH another password")
+		halfClose(c)
+		admin := srv.dial()
+		poll.Until(t, "the guess is in ACL LOG", func() bool { return strings.Contains(do(t, admin, "ACL LOG"), "another") })
 	})
 }
 

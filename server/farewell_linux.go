@@ -8,7 +8,8 @@ import (
 
 // closeSocket closes c's socket, and removes it from the epoll set.
 func (l *loop) closeSocket(c *conn) {
-	if !c.hasFarewell || c.pending() > 0 || c.eof {
+	orderly := c.hasFarewell || c.finish && c.hungUp.Load() // discarded requests may be unread
+	if !orderly || c.pending() > 0 || c.eof {
 		_ = unix.Close(c.fd)
 		return
 	}

@@ -1,6 +1,9 @@
 package command
 
 import (
+	"sync"
+	"time"
+
 	"github.com/cairndb/cairn/server/acl"
 	"github.com/cairndb/cairn/server/internal/audit"
 	"github.com/cairndb/cairn/server/node"
@@ -23,12 +26,7 @@ func (s *Session) Authenticated(n *node.Node) bool {
 func (c *Ctx) Authenticate(name string, password []byte) bool {
 	user := c.Node.Users.Authenticate(name, password)
 	if user == nil {
-		context := contextTopLevel
-		if c.nested {
-			context = contextMulti
-		}
-		c.Node.Audit.Record(audit.Login, c.Origin(), name, c.Cmd.Name, acl.DeniedAuth.String())
-		c.logDenied(c.Node, acl.DeniedAuth, context, string(c.Args[0]), name)
+		logDenied(c.Node, c.auditFailedLogin(name))
 		return false
 	}
 	c.Node.Audit.Record(audit.Login, c.Origin(), name, c.Cmd.Name, "")
@@ -45,6 +43,25 @@ func (c *Ctx) Authenticate(name string, password []byte) bool {
 		c.RequestClose()
 	}
 	return true
+}
+
+// auditFailedLogin audits a failed login, and returns its entry for ACL LOG.
+func (c *Ctx) auditFailedLogin(name string) acl.Entry {
+	context := contextTopLevel
+	if c.nested {
+		context = contextMulti
+	}
+	c.Node.Audit.Record(audit.Login, c.Origin(), name, c.Cmd.Name, acl.DeniedAuth.String())
+	return c.denial(acl.DeniedAuth, context, string(c.Args[0]), name)
+}
+
+// FailLoginAfter records a throttled wrong password, even if the client disconnects. INFO and ACL
+// LOG show it only after delay or a call of record, because they would reveal the result early.
+func (c *Ctx) FailLoginAfter(name string, delay time.Duration) (record func()) {
+	n, entry := c.Node, c.auditFailedLogin(name)
+	record = sync.OnceFunc(func() { logDenied(n, entry) })
+	time.AfterFunc(delay, record)
+	return record
 }
 
 // InitTLS marks the connection as using TLS. If the client's certificate names an enabled user, it

@@ -104,7 +104,7 @@ func (s *Session) checkACL(n *node.Node, cmd *Command, args [][]byte, context st
 			object = string(args[at][:min(len(args[at]), maxLoggedObject)])
 		}
 		n.Audit.Record(audit.Denied, s.Origin(), s.user.Name, cmd.Name, reason.String())
-		s.logDenied(n, reason, context, object, s.user.Name)
+		logDenied(n, s.denial(reason, context, object, s.user.Name))
 	}
 	s.aclRequest.Args = nil
 	return reason
@@ -125,10 +125,13 @@ func (c *Ctx) DryRun(user *acl.User, cmd *Command, args [][]byte) (reason acl.Re
 	return user.Permissions().Check(&q)
 }
 
-func (s *Session) logDenied(n *node.Node, reason acl.Reason, context, object, user string) {
-	n.Stats.Denied[reason].Add(1)
-	n.Users.Log.Add(acl.Entry{Reason: reason, Context: context, Object: object, Username: user, Client: DescribeClient(&s.Client, time.Now())},
-		n.Config.ACLLogMaxLen())
+func (s *Session) denial(reason acl.Reason, context, object, user string) acl.Entry {
+	return acl.Entry{Reason: reason, Context: context, Object: object, Username: user, Client: DescribeClient(&s.Client, time.Now())}
+}
+
+func logDenied(n *node.Node, denial acl.Entry) {
+	n.Stats.Denied[denial.Reason].Add(1)
+	n.Users.Log.Add(denial, n.Config.ACLLogMaxLen())
 }
 
 // fillACLRequest fills q with the ACL request for args. It reuses the slices of q.

@@ -35,7 +35,7 @@ const scriptErrorCode = "SCRIPTERROR"
 // reservedCodes are the error codes that a proxy acts on.
 var reservedCodes = []string{"MOVED", "ASK", "TRYAGAIN", "CLUSTERDOWN", "LOADING", "READONLY", FarewellCode, scriptErrorCode}
 
-// escapeError puts the code escape before the reply at Out.Buf[start] if that begins with one of
+// escapeError puts the code escape before the reply at Out.Buf[start] if that starts with one of
 // codes. A proxy would otherwise repeat a request that has run, because of a text that a client has
 // chosen.
 func (c *Ctx) escapeError(start int, escape string, codes ...string) {

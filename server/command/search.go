@@ -86,7 +86,7 @@ func (c *Ctx) RunSearch(work SearchWork) {
 		memory.ReturnToParent()
 		reply := len(c.Out.Buf)
 		replySearch(c, out, err)
-		c.escapeError(reply, "ERR", FarewellCode) // some errors begin with the name of the index
+		c.escapeError(reply, "ERR", FarewellCode) // some errors start with the name of the index
 		failed := reply < len(c.Out.Buf) && c.Out.Buf[reply] == '-'
 		c.tally.call(c, c.Cmd, took, failed)
 		observe(c, took, reply)

@@ -8,7 +8,6 @@ import (
 	"github.com/cairndb/cairn/engine/wake"
 	"github.com/cairndb/cairn/server/acl"
 	"github.com/cairndb/cairn/server/command"
-	"github.com/cairndb/cairn/server/internal/audit"
 	"github.com/cairndb/cairn/server/internal/handlers/modules"
 	"github.com/cairndb/cairn/server/resp"
 )
@@ -28,20 +27,21 @@ func login(c *command.Ctx, name string, password []byte, onSuccess func(*command
 		}
 	}
 	wait := c.Node.LoginWait(c.Origin(), name, password)
+	delay := func(ctx context.Context) { _ = wake.Sleep(ctx, wait) }
 	switch {
 	case wait == 0:
 		finish(c)
 	case c.Nested():
 		c.Out.Error(errSlowLogin)
+	case c.Node.Users.Authenticate(name, password) == nil:
+		record := c.FailLoginAfter(name, wait)
+		c.AwaitDelay(delay, func(c *command.Ctx) {
+			record()
+			c.Out.Error(errWrongPass)
+		})
 	default:
 		password = bytes.Clone(password)
-		n, origin, cmd := c.Node, c.Origin(), c.Cmd.Name
-		c.AwaitDelay(func(ctx context.Context) {
-			// A disconnect must not hide a guess from the audit log.
-			if wake.Sleep(ctx, wait) != nil && n.Users.Authenticate(name, password) == nil {
-				n.Audit.Record(audit.Login, origin, name, cmd, acl.DeniedAuth.String())
-			}
-		}, finish)
+		c.AwaitDelay(delay, finish)
 	}
 }
 
