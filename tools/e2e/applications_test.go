@@ -36,13 +36,15 @@ type application struct {
 	finish func() // asks the program to finish
 	lines  chan string
 	log    bytes.Buffer // valid once lines is closed
+
+	keyPrefix string // added by the proxy if the program has a namespace
 }
 
 // startApplication runs a program that prints "working" once it is running and "ok" when it
 // succeeds.
 func startApplication(t *testing.T, env []string, name string, args ...string) *application {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 4*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), soak.Size(4*time.Minute, 15*time.Minute))
 	cmd := exec.CommandContext(ctx, name, args...)
 	cmd.Env = env
 	testnode.DieWithParent(cmd)

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -63,44 +64,42 @@ func TestClientsThroughProxy(t *testing.T) {
 	p.awaitRounds()
 
 	for _, key := range blocked {
-		do(t, p.proxy, "RPUSH", key, "released")
+		do(t, p.proxy.Node, "RPUSH", key, "released")
 	}
 	for _, c := range p.clients {
 		c.stopAndVerify()
 	}
-	// A connection pool would replace a closed idle connection without an error.
-	wants(t, "metrics", p.metrics(), "\ncairn_proxy_dropped_connections_total 0\n")
+	p.proxy.wantNoFailures(t)
 }
 
-// proxiedCluster is a cluster of three shards with a proxy and its clients. Each client works
-// continuously, and increments the key "rounds:NAME" after each round.
+// proxiedCluster is a cluster of three shards with a proxy and its clients.
 type proxiedCluster struct {
-	t                *testing.T
+	proxyClients
 	primary, replica *testnode.Node // the first shard, by initial role
-	proxy            *testnode.Node
-	metricsAddr      string
-	clients          []*application
 }
 
 func startProxiedCluster(t *testing.T) *proxiedCluster {
 	t.Helper()
 	nodes := startUnevenCluster(t, append(smallFirstNode, 0))
-	p := &proxiedCluster{t: t, primary: nodes[0], replica: nodes[3]}
+	p := &proxiedCluster{primary: nodes[0], replica: nodes[3]}
 	poll.Succeeds(t, time.Minute, func() error {
 		v, err := p.replica.Do("CLUSTER", "REPLICATE", idOf(t, p.primary))
 		return errors.Join(err, v.Err())
 	})
 	poll.Within(t, "the replica is up", time.Minute, func() bool { return replicationField(t, p.replica, "master_link_status") == "up" })
-	port, err := testnode.FreePort()
-	if err != nil {
-		t.Fatal(err)
-	}
-	p.metricsAddr = fmt.Sprint("127.0.0.1:", port)
-	p.proxy = testnode.StartProxy(t, p.primary, "--metrics-address", p.metricsAddr, "--retry-for", "1m")
+	p.proxyClients = proxyClients{t: t, proxy: startMeteredProxy(t, p.primary)}
 	return p
 }
 
-func (p *proxiedCluster) startScript(name string, command ...string) {
+// proxyClients are programs that work continuously, and increment the key "rounds:NAME" after each
+// round.
+type proxyClients struct {
+	t       *testing.T
+	proxy   *meteredProxy
+	clients []*application
+}
+
+func (p *proxyClients) startScript(name string, command ...string) {
 	a := startApplication(p.t, os.Environ(), command[0], command[1:]...)
 	a.name = name
 	p.clients = append(p.clients, a)
@@ -108,7 +107,7 @@ func (p *proxiedCluster) startScript(name string, command ...string) {
 
 // rounds returns the number of rounds that each client has completed. It fails the test if a client
 // has exited.
-func (p *proxiedCluster) rounds() map[string]int {
+func (p *proxyClients) rounds() map[string]int {
 	p.t.Helper()
 	counts := make(map[string]int)
 	for _, c := range p.clients {
@@ -119,14 +118,14 @@ func (p *proxiedCluster) rounds() map[string]int {
 			}
 			p.t.Fatalf("%s has failed:\n%s", c.name, c.log.String())
 		default:
-			counts[c.name], _ = strconv.Atoi(do(p.t, p.proxy, "GET", "rounds:"+c.name))
+			counts[c.name], _ = strconv.Atoi(do(p.t, p.proxy.Node, "GET", c.keyPrefix+"rounds:"+c.name))
 		}
 	}
 	return counts
 }
 
 // awaitRounds waits until each client has started and completed a round.
-func (p *proxiedCluster) awaitRounds() {
+func (p *proxyClients) awaitRounds() {
 	p.t.Helper()
 	before := p.rounds()
 	poll.Within(p.t, "each client completes a round", 2*time.Minute, func() bool {
@@ -139,16 +138,48 @@ func (p *proxiedCluster) awaitRounds() {
 	})
 }
 
-func (p *proxiedCluster) metrics() string {
-	p.t.Helper()
+// meteredProxy is a proxy that serves metrics.
+type meteredProxy struct {
+	*testnode.Node
+	metricsAddr string
+}
+
+func startMeteredProxy(t *testing.T, seed *testnode.Node, flags ...string) *meteredProxy {
+	t.Helper()
+	port, err := testnode.FreePort()
+	if err != nil {
+		t.Fatal(err)
+	}
+	addr := fmt.Sprint("127.0.0.1:", port)
+	flags = append([]string{"--metrics-address", addr, "--retry-for", "1m"}, flags...)
+	return &meteredProxy{testnode.StartProxy(t, seed, flags...), addr}
+}
+
+func (p *meteredProxy) metric(t *testing.T, name string) int {
+	t.Helper()
 	response, err := http.Get("http://" + p.metricsAddr + "/metrics")
 	if err != nil {
-		p.t.Fatal(err)
+		t.Fatal(err)
 	}
 	defer response.Body.Close()
 	text, err := io.ReadAll(response.Body)
 	if err != nil {
-		p.t.Fatal(err)
+		t.Fatal(err)
 	}
-	return string(text)
+	_, rest, _ := strings.Cut(string(text), "\ncairn_proxy_"+name+" ")
+	var value float64
+	if _, err := fmt.Sscan(rest, &value); err != nil {
+		t.Fatalf("%s: %v\n%s", name, err, text)
+	}
+	return int(value)
+}
+
+// wantNoFailures detects the failures that libraries hide by reconnecting or retrying.
+func (p *meteredProxy) wantNoFailures(t *testing.T) {
+	t.Helper()
+	for _, name := range []string{"dropped_connections_total", "unavailable_errors_total", "order_errors_total", "cross_slot_errors_total"} {
+		if n := p.metric(t, name); n != 0 {
+			t.Errorf("port %d: %s is %d", p.Port, name, n)
+		}
+	}
 }

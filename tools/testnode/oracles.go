@@ -24,6 +24,13 @@ func RedisVL(t testing.TB) string {
 	return peerFromEnv(t, "REDISVL_PYTHON", "a Python interpreter with RedisVL")
 }
 
+// PythonApps returns the path of a Python interpreter that has Celery, Django 4 or later, and RQ 2,
+// which the environment variable APPS_PYTHON names.
+func PythonApps(t testing.TB) string {
+	t.Helper()
+	return peerFromEnv(t, "APPS_PYTHON", "a Python interpreter with Celery, Django and RQ")
+}
+
 // peerFromEnv returns the program that an environment variable names. PATH is not searched, because
 // these programs have the same names as others in PATH, such as the redis-server of Redis 7.0.
 func peerFromEnv(t testing.TB, variable, product string) string {

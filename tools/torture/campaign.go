@@ -156,8 +156,8 @@ func (c *campaign) load(ctx context.Context) (stop func()) {
 		wg.Go(func() { c.tracker.Run(ctx) })
 	}
 	if c.proxy != nil {
-		c.proxy.finishAppends = c.startAppenders(ctx)
-		wg.Go(func() { <-ctx.Done(); c.proxy.finishAppends() })
+		c.proxy.finishClients = c.startProxyClients(ctx)
+		wg.Go(func() { <-ctx.Done(); c.proxy.finishClients() })
 	}
 	return func() { cancel(); wg.Wait() }
 }
@@ -371,7 +371,7 @@ func (c *campaign) finalCheck(ctx context.Context) error {
 	}
 	c.search.stop()
 	if c.proxy != nil {
-		c.proxy.finishAppends()
+		c.proxy.finishClients()
 	}
 	if err := errors.Join(c.checkSearch(ctx), c.checkProxy(ctx)); err != nil {
 		return err

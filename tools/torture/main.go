@@ -23,8 +23,9 @@
 // for those that are planted between rounds. A node with a flipped bit must repair itself.
 //
 // With -proxy, the workers know only the address of a "cairn proxy", and must never receive MOVED
-// or ASK. Additional clients pipeline appends, which must run in order and at most once. The checks
-// of eviction, search, deletes by pattern and cold reads still connect to the nodes.
+// or ASK. Additional clients pipeline appends, which must run in order and at most once. Others time
+// out and reconnect; their abandoned writes must not run unless the proxy had already sent them.
+// The checks of eviction, search, deletes by pattern and cold reads still connect to the nodes.
 //
 // In durability mode, nodes have default settings, and package durability checks the four promises.
 // It then also destroys disks, and adds and removes nodes.
@@ -63,7 +64,7 @@ func main() {
 	trials := flag.Int("trials", 20, "trials per scenario in failover mode")
 	dir := flag.String("dir", "", "empty directory for data and logs (default: a temporary directory)")
 	cold := flag.Bool("cold", false, "in torture mode, use tiny caches and add a checked workload that exceeds them")
-	proxy := flag.Bool("proxy", false, "in torture mode, send the workload through \"cairn proxy\" and add pipelined appends")
+	proxy := flag.Bool("proxy", false, "in torture mode, send the workload through \"cairn proxy\" and add pipelined appends and clients that time out")
 	maxDisk := flag.Int("maxdisk", -1, fmt.Sprintf("in torture mode, each node's maxdisk in MiB; 0 disables eviction, and -1 selects %d, or %d with -cold", defaultMaxDisk, coldMaxDisk))
 	flag.Parse()
 	switch {

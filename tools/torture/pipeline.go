@@ -9,8 +9,6 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
-	"sync"
-	"time"
 
 	"github.com/cairndb/cairn/engine/wake"
 	"github.com/cairndb/cairn/server/wire"
@@ -81,25 +79,17 @@ type appender struct {
 	histories map[string][]*appendOp
 }
 
-// startAppenders runs the appenders until ctx is done or finish is called. finish waits for them,
-// which includes the check of their last writes unless ctx is done.
-func (c *campaign) startAppenders(ctx context.Context) (finish func()) {
-	writing, stop := context.WithCancel(ctx)
-	var wg sync.WaitGroup
-	for id := range appenders {
-		a := &appender{campaign: c, rng: c.random(uint64(900 + id))}
-		wg.Go(func() {
-			defer a.disconnect()
-			for generation := 0; writing.Err() == nil; generation++ {
-				a.chooseKeys(fmt.Sprintf(":appends:%d:%d:", id, generation))
-				for i := 0; i < pipelinesPerCheck && wake.Sleep(writing, c.interval) == nil; i++ {
-					a.sendPipeline(writing)
-				}
-				a.verify(ctx)
-			}
-		})
+// runAppender appends until writing is done. It then checks its last writes, unless ctx is done.
+func (c *campaign) runAppender(ctx, writing context.Context, id int) {
+	a := &appender{campaign: c, rng: c.random(uint64(900 + id))}
+	defer a.disconnect()
+	for generation := 0; writing.Err() == nil; generation++ {
+		a.chooseKeys(fmt.Sprintf(":appends:%d:%d:", id, generation))
+		for i := 0; i < pipelinesPerCheck && wake.Sleep(writing, c.interval) == nil; i++ {
+			a.sendPipeline(writing)
+		}
+		a.verify(ctx)
 	}
-	return func() { stop(); wg.Wait() }
 }
 
 // chooseKeys picks new keys in slots that the faults migrate. Each slot gets two, which may be on
@@ -149,23 +139,15 @@ func (a *appender) sendPipeline(ctx context.Context) {
 
 // verify checks and deletes the keys. It bypasses the proxy, and waits for any outage to end.
 func (a *appender) verify(ctx context.Context) {
-	limited, cancel := context.WithTimeout(ctx, 2*recoveryTimeout+readTimeout)
-	defer cancel()
 	cl := lincheck.NewClient(a.router, a.seed)
 	defer cl.Close()
 	for key, history := range a.histories {
-		r := cl.Do(limited, []string{"GET", key})
-		for r.Outcome != lincheck.Acknowledged && wake.Sleep(limited, 50*time.Millisecond) == nil {
-			r = cl.Do(limited, []string{"GET", key})
-		}
-		if r.Outcome != lincheck.Acknowledged {
-			if ctx.Err() == nil {
-				a.proxy.failf("%s is unreadable", key)
-			}
+		value, ok := a.proxy.read(ctx, cl, "GET", key)
+		if !ok {
 			return
 		}
-		if err := checkAppends(history, r.Replies[0].Text); err != nil {
-			a.reportAppends(key, r.Replies[0].Text, err)
+		if err := checkAppends(history, value.Text); err != nil {
+			a.reportAppends(key, value.Text, err)
 			return
 		}
 		for _, o := range history {
@@ -178,7 +160,7 @@ func (a *appender) verify(ctx context.Context) {
 				a.proxy.unknown.Add(1)
 			}
 		}
-		cl.Do(limited, []string{"DEL", key})
+		cl.Do(ctx, []string{"DEL", key})
 	}
 }
 

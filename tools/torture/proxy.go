@@ -6,8 +6,11 @@ import (
 	"net"
 	"path/filepath"
 	"regexp"
+	"sync"
 	"sync/atomic"
+	"time"
 
+	"github.com/cairndb/cairn/engine/wake"
 	"github.com/cairndb/cairn/server/wire"
 	"github.com/cairndb/cairn/tools/lincheck"
 	"github.com/cairndb/cairn/tools/poll"
@@ -25,7 +28,8 @@ type proxyRun struct {
 	router  *lincheck.Router          // knows no address but the proxy's
 	failure atomic.Pointer[violation] // the first one
 
-	finishAppends func() // see startAppenders
+	finishClients func() // see startProxyClients
+	abandoned     abandonedWrites
 
 	// These count the pipelined appends that have been checked.
 	acknowledged, rejected, unknown atomic.Int64
@@ -43,6 +47,20 @@ func (c *campaign) startProxy() (*proxyRun, error) {
 		Dial:  func(ctx context.Context, _ string) (*wire.Conn, error) { return p.dial(ctx) },
 	})
 	return p, node.Start()
+}
+
+// startProxyClients runs the appenders and the impatient clients until ctx is done or finish is
+// called. finish waits for them.
+func (c *campaign) startProxyClients(ctx context.Context) (finish func()) {
+	writing, stop := context.WithCancel(ctx)
+	var wg sync.WaitGroup
+	for id := range appenders {
+		wg.Go(func() { c.runAppender(ctx, writing, id) })
+	}
+	for id := range impatientClients {
+		wg.Go(func() { c.runImpatientClient(writing, id) })
+	}
+	return func() { stop(); wg.Wait() }
 }
 
 // workloadRouter returns the router for the workers, probes and fillers, and for final reads.
@@ -76,6 +94,22 @@ func (p *proxyRun) failf(format string, args ...any) {
 	p.failure.CompareAndSwap(nil, &violation{fmt.Sprintf(format, args...)})
 }
 
+// read repeats a read of one key until any outage has ended. A timeout is a violation.
+func (p *proxyRun) read(ctx context.Context, cl *lincheck.Client, command ...string) (reply wire.Value, ok bool) {
+	limited, cancel := context.WithTimeout(ctx, 2*recoveryTimeout+readTimeout)
+	defer cancel()
+	for limited.Err() == nil {
+		if r := cl.Do(limited, command); r.Outcome == lincheck.Acknowledged {
+			return r.Replies[0], true
+		}
+		_ = wake.Sleep(limited, 50*time.Millisecond)
+	}
+	if ctx.Err() == nil {
+		p.failf("%s is unreadable", command[1])
+	}
+	return wire.Value{}, false
+}
+
 // checkProxy returns the first violation that a client of the proxy has seen. The cluster must be
 // healthy, and the proxy must then reach all shards.
 func (c *campaign) checkProxy(ctx context.Context) error {
@@ -91,6 +125,7 @@ func (c *campaign) checkProxy(ctx context.Context) error {
 	}); err != nil && ctx.Err() == nil {
 		p.failf("the proxy does not serve a healthy cluster: %v", err)
 	}
+	c.checkAbandoned(ctx)
 	if v := p.failure.Load(); v != nil {
 		return *v
 	}
@@ -98,8 +133,8 @@ func (c *campaign) checkProxy(ctx context.Context) error {
 }
 
 func (p *proxyRun) String() string {
-	return fmt.Sprintf("pipelined appends through the proxy: %d acknowledged, %d rejected, %d with unknown outcome",
-		p.acknowledged.Load(), p.rejected.Load(), p.unknown.Load())
+	return fmt.Sprintf("pipelined appends through the proxy: %d acknowledged, %d rejected, %d with unknown outcome; %d abandoned writes checked, %d of them never ran",
+		p.acknowledged.Load(), p.rejected.Load(), p.unknown.Load(), p.abandoned.checked, p.abandoned.dropped)
 }
 
 // redirect matches no value that the workload writes.

@@ -33,7 +33,7 @@ func TestProxyTorture(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if c.checked < lincheck.LiveObjects || c.proxy.acknowledged.Load() == 0 {
+	if c.checked < lincheck.LiveObjects || c.proxy.acknowledged.Load() == 0 || c.proxy.abandoned.dropped == 0 {
 		t.Errorf("too little was checked: %d histories; %v", c.checked, c.proxy)
 	}
 }
@@ -55,6 +55,28 @@ func TestCheckAppends(t *testing.T) {
 	} {
 		if err := checkAppends(history, value); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%q: got %v, want %s", value, err, want)
+		}
+	}
+}
+
+func TestCheckAbandonedWrite(t *testing.T) {
+	w := abandonedWrite{closed: time.Unix(100, 0), superseded: true}
+	early, late := time.Unix(99, 0), time.Unix(102, 0)
+	for _, c := range []struct {
+		value     string
+		witnessed time.Time
+		want      string
+	}{
+		{"new;", late, "<nil>"},
+		{"new;old;", early, "<nil>"},       // a node may have delayed the old write
+		{"new;old;", time.Time{}, "<nil>"}, // a node may have rejected the witness at once
+		{"new;old;", late, "at least 2s after"},
+		{"old;new;", late, "at least 2s after"},
+		{"old;old;new;", early, "ran twice"},
+		{"old;", early, "is lost"},
+	} {
+		if err := w.check(c.value, c.witnessed); !strings.Contains(fmt.Sprint(err), c.want) {
+			t.Errorf("%q, witnessed at %v: got %v, want %s", c.value, c.witnessed, err, c.want)
 		}
 	}
 }
