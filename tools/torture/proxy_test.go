@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"slices"
 	"strings"
 	"testing"
 	"testing/iotest"
@@ -35,6 +36,48 @@ func TestProxyTorture(t *testing.T) {
 	}
 	if c.checked < lincheck.LiveObjects || c.proxy.acknowledged.Load() == 0 || c.proxy.abandoned.dropped == 0 {
 		t.Errorf("too little was checked: %d histories; %v", c.checked, c.proxy)
+	}
+}
+
+// TestImpatientClients runs the clients of proxy mode during outages that are shorter than
+// proxyRetryFor. These are the most likely to expose a late write, and are rare in a campaign.
+func TestImpatientClients(t *testing.T) {
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	c := &campaign{
+		seed: seeds.Next(t), began: time.Now(), interval: 20 * time.Millisecond,
+		fleet: fleetOptions{binary: testnode.Binary(t), dir: dirKeptOnFailure(t), shards: 3, defaults: true, timeout: 5 * time.Second},
+	}
+	var err error
+	c.cluster, err = newFleet(t.Context(), c.fleet)
+	must(err)
+	defer c.cluster.close(false)
+	c.store, c.router = lincheck.NewWorkload(c.seed, c.began), lincheck.NewRouter(c.cluster.Cluster)
+	c.proxy, err = c.startProxy()
+	must(err)
+	defer c.proxy.node.Kill()
+	finish := c.startProxyClients(t.Context())
+	defer finish()
+	const outage = 2*impatientTimeout + 3*closeDetectionTime/2
+	for _, n := range slices.Repeat(c.cluster.nodes, 2) {
+		must(n.Pause())
+		time.Sleep(outage)
+		must(n.Resume())
+		must(c.checkProxy(t.Context()))
+		must(n.Stop(time.Minute))
+		time.Sleep(outage)
+		must(n.Start())
+		must(c.checkProxy(t.Context()))
+	}
+	finish()
+	must(c.checkProxy(t.Context()))
+	t.Log(c.proxy)
+	if c.proxy.abandoned.dropped == 0 {
+		t.Error("no abandoned write was dropped")
 	}
 }
 
