@@ -128,13 +128,13 @@ func (p *proxyClients) rounds() map[string]int {
 func (p *proxyClients) awaitRounds() {
 	p.t.Helper()
 	before := p.rounds()
-	poll.Within(p.t, "each client completes a round", 2*time.Minute, func() bool {
+	poll.Succeeds(p.t, 2*time.Minute, func() error {
 		for name, n := range p.rounds() {
 			if n < before[name]+2 {
-				return false
+				return fmt.Errorf("%s is stuck after %d rounds", name, n)
 			}
 		}
-		return true
+		return nil
 	})
 }
 
