@@ -29,7 +29,7 @@ def executed(job):
 def run_rounds(run_round):
     """Call run_round with 1, 2 and so on, until standard input is closed."""
     db, n = redis.Redis.from_url(URL), 0
-    while not select.select([sys.stdin], [], [], 0.05)[0]:
+    while not select.select([sys.stdin], [], [], 0.2)[0]:
         n += 1
         run_round(n)
         same(db.incr(os.environ["ROUNDS_KEY"]), n)

@@ -34,7 +34,7 @@ end
 
 unless Sidekiq.server?
   n = 0
-  until IO.select([$stdin], nil, nil, 0.05)
+  until IO.select([$stdin], nil, nil, 0.2)
     run_round(n += 1)
     Sidekiq.redis { |db| db.incr(ENV.fetch("ROUNDS_KEY")) }
   end
