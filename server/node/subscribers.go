@@ -53,7 +53,8 @@ func (n *Node) FlushMessages(ctx context.Context) {
 	n.SyncRelay(ctx, relay.Publications)
 }
 
-// stopExpiry leaves expired keys to the next process or primary, which can still notify subscribers.
+// stopExpiry leaves expired keys to the next process or primary, which can still notify
+// subscribers.
 func (n *Node) stopExpiry() {
 	n.PinStore()
 	defer n.UnpinStore()

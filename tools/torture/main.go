@@ -23,9 +23,10 @@
 // for those that are planted between rounds. A node with a flipped bit must repair itself.
 //
 // With -proxy, the workers know only the address of a "cairn proxy", and must never receive MOVED
-// or ASK. Additional clients pipeline appends, which must run in order and at most once. Others time
-// out and reconnect; their abandoned writes must not run unless the proxy had already sent them.
-// The checks of eviction, search, deletes by pattern and cold reads still connect to the nodes.
+// or ASK. Additional clients pipeline appends, which must run in order and at most once. Others
+// time out and reconnect; their abandoned writes must not run unless the proxy had already sent
+// them. The checks of eviction, search, deletes by pattern and cold reads still connect to the
+// nodes.
 //
 // In durability mode, nodes have default settings, and package durability checks the four promises.
 // It then also destroys disks, and adds and removes nodes.

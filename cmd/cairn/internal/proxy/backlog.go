@@ -24,7 +24,8 @@ type backlog struct {
 	file   atomic.Pointer[spillFile]
 }
 
-// space returns a buffer for more input, or nil if the backlog has about limit bytes or cannot grow.
+// space returns a buffer for more input, or nil if the backlog has about limit bytes or cannot
+// grow.
 func (q *backlog) space(limit int) []byte {
 	n, b := len(q.chunks), q.memory.budget
 	if n == 0 {

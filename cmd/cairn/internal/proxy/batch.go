@@ -104,8 +104,8 @@ func (o *openBatches) seal(b *batch) {
 	}
 }
 
-// mayBatch excludes subscribers, whose links can be closed at any time, and sessions that would lose
-// their watched keys in a recall.
+// mayBatch excludes subscribers, whose links can be closed at any time, and sessions that would
+// lose their watched keys in a recall.
 func (s *session) mayBatch() bool {
 	return !s.o.NoBatching && s.subscription == nil && s.watch == nil && !s.client.closed.Load() && s.client.smallWrites >= warmUpWrites &&
 		s.stats.clients.Load() >= minBatchingClients

@@ -34,7 +34,7 @@ const (
 func (s *session) confirmClient() error { return s.confirmClientWithin(signLifetime) }
 
 // confirmRetry is like confirmClient after a pause. The client's next connection would wait for the
-// same outage, so a write gets almost no time. A late read harms nobody.
+// same outage, so a write gets almost no time. A late read is harmless.
 func (s *session) confirmRetry(e effect) error {
 	switch {
 	case s.client.checkPeer().reset || s.client.draining.Err() != nil:
@@ -150,7 +150,8 @@ func (u *unanswered) recall(c *client) {
 	}
 }
 
-// isShared reports whether closing the session's links could lose replies to other sessions' writes.
+// isShared reports whether closing the session's links could lose replies to other sessions'
+// writes.
 func (u *unanswered) isShared() bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()

@@ -89,7 +89,8 @@ func (s *session) readFenced() error {
 	return err
 }
 
-// awaitFences waits until the subscriptions that the client's application has requested are in effect.
+// awaitFences waits until the subscriptions that the client's application has requested are in
+// effect.
 func (s *session) awaitFences() {
 	all := &s.fences
 	if all.count.Load() == 0 || s.subscription != nil || s.fence != nil {

@@ -10,8 +10,8 @@ import (
 	"github.com/cairndb/cairn/server/resp"
 )
 
-// handshake gives a new or reused link the session's settings. If the node rejects them, it returns a
-// replyError, and the session ends after its running requests.
+// handshake gives a new or reused link the session's settings. If the node rejects them, it returns
+// a replyError, and the session ends after its running requests.
 func (s *session) handshake(l *link) error {
 	reused := l.isAttached()
 	l.loggedIn = false

@@ -210,8 +210,8 @@ func (c *cluster) readTopology(ctx context.Context, addr string) (t wire.Topolog
 	return t, err
 }
 
-// watchNodes checks the nodes, and forgets those that have left. It includes unused members, so that
-// the start of an outage is known, and links can still be verified after a change of password.
+// watchNodes checks the nodes, and forgets those that have left. It includes unused members, so
+// that the start of an outage is known, and links can still be verified after a change of password.
 func (c *cluster) watchNodes(ctx context.Context) {
 	var wg sync.WaitGroup
 	defer wg.Wait()

@@ -14,8 +14,8 @@ import (
 // causes one every maxBackoff.
 const outageGap = time.Second
 
-// outage is a period in which a responsive node rejects requests with CLUSTERDOWN or LOADING. It may
-// concern only some slots, so a success for another request does not end it.
+// outage is a period in which a responsive node rejects requests with CLUSTERDOWN or LOADING. It
+// may concern only some slots, so a success for another request does not end it.
 type outage struct {
 	// total is set if the node has served no key since its last rejection.
 	total atomic.Bool

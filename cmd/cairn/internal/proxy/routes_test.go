@@ -29,7 +29,8 @@ func TestEveryCommandHasARoute(t *testing.T) {
 	}
 }
 
-// A command that is missing here could show or change keys outside a namespace, or reveal its prefix.
+// A command that is missing here could show or change keys outside a namespace, or reveal its
+// prefix.
 func TestEveryCommandIsClassifiedForNamespaces(t *testing.T) {
 	shared := strings.Fields(`acl asking auth client cluster clusterscan command commandlog config discard echo exec function
 		hello hotkeys info lastsave latency lolwut module multi ping psubscribe publish pubsub punsubscribe quit readonly

@@ -71,8 +71,8 @@ func (s *session) writeWithFields(v value, replacements map[string]string) {
 	}
 }
 
-// info leaves out shards that are down, and reports their number, because some libraries need INFO to
-// connect. A request for only the keyspace section needs all shards, like DBSIZE.
+// info leaves out shards that are down, and reports their number, because some libraries need INFO
+// to connect. A request for only the keyspace section needs all shards, like DBSIZE.
 func (s *session) info(_ *route, args [][]byte) error {
 	ask := s.askAvailable
 	if len(args) == 2 && command.EqualFold(args[1], "keyspace") {

@@ -55,8 +55,8 @@ func (st *stamps) switchNode() {
 	}
 }
 
-// moveSubscription needs s.outMu, and no request may be in progress on the subscription. If no other
-// node accepts it, it stays until its link closes.
+// moveSubscription needs s.outMu, and no request may be in progress on the subscription. If no
+// other node accepts it, it stays until its link closes.
 func (s *session) moveSubscription(sub *subscription) error {
 	old, denied := sub.feed, s.denied
 	sub.leaving.Store(false)

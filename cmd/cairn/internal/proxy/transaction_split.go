@@ -7,8 +7,9 @@ import (
 	"strings"
 )
 
-// For the users in Options.SplitTransactions, a transaction that spans slots becomes one transaction
-// per slot. Each slot has only one part, so a rejected part can be repeated without reordering.
+// For the users in Options.SplitTransactions, a transaction that spans slots becomes one
+// transaction per slot. Each slot has only one part, so a rejected part can be repeated without
+// reordering.
 
 // part is the share of one slot in a split transaction.
 type part struct {
@@ -137,7 +138,8 @@ func (s *session) attemptParts(parts []*part) error {
 	return nil
 }
 
-// settlePart buffers a part's results after an attempt. It returns only errors that end the session.
+// settlePart buffers a part's results after an attempt. It returns only errors that end the
+// session.
 func (s *session) settlePart(p *part, err error) error {
 	if err == nil {
 		_, err = s.take(&p.op)

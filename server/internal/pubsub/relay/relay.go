@@ -7,8 +7,9 @@
 // (Relay.Subscribe).
 //
 // A proxy presents the cluster as one server, so its connections need more: each node also reports
-// its subscriber counts (counts.go), replies wait for the peers (Relay.Sync), and a node that starts
-// asks its peers to connect (greeting.go). A dead or hung peer is awaited only once (acks.go).
+// its subscriber counts (counts.go), replies wait for the peers (Relay.Sync), and a node that
+// starts asks its peers to connect (greeting.go). A dead or hung peer is awaited only once
+// (acks.go).
 //
 // Each frame is length(4) type(1) body. Integers are big-endian.
 //
