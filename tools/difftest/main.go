@@ -43,7 +43,7 @@ type options struct {
 	shrinkFor  time.Duration
 	replyStats bool // print the reply statistics at the end
 	events     bool // also compare keyspace notifications
-	proxy      int  // shards behind "cairn proxy"; 0 for no proxy
+	proxy      proxySetup
 	out        io.Writer
 }
 
@@ -62,7 +62,9 @@ func main() {
 	flag.StringVar(&both, "both", "", "additional arguments for both servers, such as \"--set-max-intset-entries 4\"")
 	flag.StringVar(&cairn, "cairn", "", "additional arguments for Cairn, such as \"--packed-max-bytes 64\"")
 	flag.IntVar(&nodes, "cluster", 0, "run this many Cairn nodes and migrate the keys' slots between them; Redis runs as a single-node cluster")
-	flag.IntVar(&o.proxy, "proxy", 0, "run \"cairn proxy\" in front of this many shards; a single shard accepts cross-slot requests")
+	flag.IntVar(&o.proxy.shards, "proxy", 0, "run \"cairn proxy\" in front of this many shards; a single shard accepts cross-slot requests")
+	flag.BoolVar(&o.proxy.namespace, "namespace", false, "with -proxy: run in a namespace, with untagged keys")
+	flag.BoolVar(&o.proxy.splitTransactions, "split-transactions", false, "with -proxy: let transactions span slots")
 	flag.IntVar(&o.restarts, "restarts", 0, "restart once every this many cases (default: twice in the middle of the run)")
 	flag.BoolVar(&o.small, "small", false, "start each case with low packing limits, so that most collections are unpacked")
 	flag.BoolVar(&o.replyStats, "census", false, "report how often each command and option was sent, was rejected and returned an empty reply")
@@ -90,9 +92,11 @@ func run(o options, redis string, selfPlay bool, nodes int, both, cairn []string
 		}
 	}
 	switch {
-	case o.proxy > 0 && (nodes > 0 || selfPlay):
+	case o.proxy.shards > 0 && (nodes > 0 || selfPlay):
 		return errors.New("-proxy cannot be combined with -cluster or -self-play")
-	case o.proxy > 1 && o.events:
+	case o.proxy.shards == 0 && o.proxy != proxySetup{}:
+		return errors.New("-namespace and -split-transactions need -proxy")
+	case o.proxy.shards > 1 && o.events:
 		return errors.New("-events needs a single shard, because the notifications of several have no common order")
 	}
 	dir, err := os.MkdirTemp("", "difftest")
@@ -117,7 +121,7 @@ func run(o options, redis string, selfPlay bool, nodes int, both, cairn []string
 		return err
 	}
 	defer c.redis.node.Kill()
-	if o.proxy > 0 {
+	if o.proxy.shards > 0 {
 		c.cairn, err = startProxy(other.Command[0], dir, o.proxy, slices.Concat(both, cairn)...)
 	} else {
 		c.cairn, err = startServer(other)
@@ -204,7 +208,7 @@ func (c *comparison) campaign(o options) (int, error) {
 	}
 	c.small = o.small
 	if c.cairn.proxied() {
-		c.redis.restrictions = newRestrictions(len(c.cairn.shards))
+		c.redis.restrictions = newRestrictions(c.cairn.setup)
 		defer fmt.Fprintln(o.out, c.redis.restrictions)
 	}
 	if o.replyStats {
@@ -221,7 +225,8 @@ func (c *comparison) campaign(o options) (int, error) {
 	for i := range cases {
 		seed := o.seed + uint64(i)
 		restart := o.restart(i, cases)
-		draw := workload.Options{Seed: seed, Oracle: c.oracle, Families: o.families, Proxy: c.cairn.proxied(), Tags: proxyTags(seed, len(c.cairn.shards))}
+		draw := workload.Options{Seed: seed, Oracle: c.oracle, Families: o.families, Proxy: c.cairn.proxied(), Tags: c.cairn.setup.tags(seed)}
+		draw.Namespace, draw.SplitTransactions = c.cairn.setup.namespace, c.cairn.setup.splitTransactions
 		if cl := c.cairn.cluster; cl != nil {
 			draw.Tags = caseTags(seed)
 			cl.mover.use(slotsOf(draw.Tags))

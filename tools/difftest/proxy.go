@@ -1,29 +1,46 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/cairndb/cairn/engine/keys"
+	"github.com/cairndb/cairn/tools/difftest/workload"
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
+// proxySetup describes a proxy. Its flags apply to the default user.
+type proxySetup struct {
+	shards                       int // 0 for no proxy
+	namespace, splitTransactions bool
+}
+
+const (
+	namespaceTag = "ns"
+	// foreignKey shares the namespace's slot, but clients must neither see nor delete it.
+	foreignKey = "k0{" + namespaceTag + "}"
+)
+
+// separatesSlots reports whether the slots of the generated keys matter.
+func (p proxySetup) separatesSlots() bool { return p.shards > 1 && !p.namespace }
+
 // startProxy starts a cluster, and "cairn proxy" in front of it. A single shard accepts cross-slot
 // requests. args holds directives for the nodes.
-func startProxy(binary, dir string, shards int, args ...string) (_ *server, err error) {
-	s := &server{}
+func startProxy(binary, dir string, setup proxySetup, args ...string) (_ *server, err error) {
+	s := &server{setup: setup}
 	defer func() {
 		if err != nil {
 			s.kill()
 		}
 	}()
-	args = append([]string{"--cluster-enabled", "yes", "--cluster-databases", "16"}, args...)
-	if shards == 1 {
+	args = append([]string{"--cluster-enabled", "yes", "--cluster-databases", fmt.Sprint(workload.Databases)}, args...)
+	if setup.shards == 1 {
 		args = append(args, "--cluster-allow-cross-slot", "yes")
 	}
-	for i := range shards {
+	for i := range setup.shards {
 		shard, err := startServer(testnode.CairnOptions(binary, filepath.Join(dir, fmt.Sprint("node", i)), args...))
 		if err != nil {
 			return nil, err
@@ -33,10 +50,25 @@ func startProxy(binary, dir string, shards int, args ...string) (_ *server, err 
 	if err := testnode.FormCluster(s.shards, retryTimeout); err != nil {
 		return nil, err
 	}
-	if s.node, err = testnode.New(testnode.ProxyOptions(binary, filepath.Join(dir, "proxy"), s.shards[0].Addr())); err != nil {
+	flags := []string{s.shards[0].Addr()}
+	if setup.splitTransactions {
+		flags = append(flags, "--split-transactions=default")
+	}
+	if setup.namespace {
+		flags = append(flags, "--namespace=default="+namespaceTag)
+		v, err := s.namespaceOwner().Do("SET", foreignKey, "v")
+		if err = cmp.Or(err, v.Err(), s.administer("ACL", "SETUSER", "default", "resetkeys", "~{"+namespaceTag+"}*")); err != nil {
+			return nil, err
+		}
+	}
+	if s.node, err = testnode.New(testnode.ProxyOptions(binary, filepath.Join(dir, "proxy"), flags...)); err != nil {
 		return nil, err
 	}
 	return s, s.node.Start()
+}
+
+func (s *server) namespaceOwner() *testnode.Node {
+	return s.shards[int(keys.Slot([]byte(namespaceTag)))*len(s.shards)/testnode.Slots]
 }
 
 func (s *server) proxied() bool { return len(s.shards) > 0 }
@@ -50,10 +82,11 @@ func (s *server) kill() {
 	}
 }
 
-// proxyTags returns the hash tags for a case's keys: one for each shard, and a second one for some
-// shard. A single shard needs none.
-func proxyTags(seed uint64, shards int) (tags []string) {
-	for n := seed % 1000 * 100; shards > 1 && len(tags) <= shards; n++ {
+// tags returns the hash tags for a case's keys: one for each shard, and a second one for some
+// shard. A single shard or a namespace needs none.
+func (p proxySetup) tags(seed uint64) (tags []string) {
+	shards := p.shards
+	for n := seed % 1000 * 100; p.separatesSlots() && len(tags) <= shards; n++ {
 		tag, i := fmt.Sprint("t", n), len(tags)
 		slot := int(keys.Slot([]byte(tag)))
 		if i == shards || i*testnode.Slots/shards <= slot && slot < (i+1)*testnode.Slots/shards {

@@ -51,6 +51,7 @@ type server struct {
 	node    *testnode.Node   // the proxy if there is one, or the first node of a cluster
 	cluster *cluster         // nil unless clients are cluster-aware
 	shards  []*testnode.Node // the nodes behind a proxy
+	setup   proxySetup
 	conns   [workload.Connections]conn
 	// restrictions is set on an oracle that is compared with a proxy.
 	restrictions *restrictions
@@ -485,14 +486,18 @@ func (c *comparison) runScan(s step) (*difference, error) {
 	return nil, nil
 }
 
-// scan returns the sorted, distinct keys of a complete iteration.
+// scan returns the sorted, distinct keys of a complete iteration, or else the error reply.
 func (s *server) scan(st step) ([]string, error) {
 	var keys []string
 	cursor := "0"
 	for range 100_000 {
-		v, err := s.conns[st.Conn].Must(append([]string{"SCAN", cursor}, st.Args...)...)
+		replies, err := s.exchange(st.Conn, []step{{Args: append([]string{"SCAN", cursor}, st.Args...)}})
 		if err != nil {
 			return nil, err
+		}
+		v := replies[0]
+		if v.IsError() {
+			return []string{v.String()}, nil
 		}
 		if len(v.Elems) != 2 {
 			return nil, fmt.Errorf("SCAN replied %s", v)

@@ -19,7 +19,7 @@ func (c *comparison) compareState(index int) (*difference, error) {
 	if c.cairn.cluster != nil {
 		return c.compareCluster(index)
 	}
-	for db := range 16 {
+	for db := range workload.Databases {
 		steps := []step{command("SELECT", strconv.Itoa(db)), command("DBSIZE"), command("KEYS", "*"), {Kind: workload.Scan, Args: []string{"COUNT", "3"}}}
 		if d, err := c.run(steps, index); d != nil || err != nil {
 			return d, err
@@ -61,6 +61,9 @@ func (c *comparison) keySteps(keys []string) []step {
 
 // checkRandomKey checks that RANDOMKEY returns an existing key, or null only if there are none.
 func (c *comparison) checkRandomKey(keys []string, index int) (*difference, error) {
+	if c.cairn.setup.namespace { // it is rejected
+		return nil, nil
+	}
 	for range 5 {
 		v, err := c.cairn.conns[0].Must("RANDOMKEY")
 		if err != nil {

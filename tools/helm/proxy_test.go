@@ -105,7 +105,7 @@ func TestProxyCommand(t *testing.T) {
 func TestProxyOptionalFlags(t *testing.T) {
 	for values, want := range map[string]string{
 		"namespaces: null, splitTransactions: null, spillLimit: null": "",
-		"namespaces: {rq: jobs, celery: 'a:'}":                      " --namespace=celery=a: --namespace=rq=jobs",
+		"namespaces: {rq: jobs, celery: 'a:'}":                        " --namespace=celery=a: --namespace=rq=jobs",
 		"splitTransactions: [web, default]":                           " --split-transactions=web --split-transactions=default",
 		"spillLimit: 4gb":                                             " --spill-limit=4gb",
 		"spillLimit: 0":                                               " --spill-limit=0",

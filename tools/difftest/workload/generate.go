@@ -38,6 +38,8 @@ func (g *Generator) Steps(n int, restart string) []Step {
 			steps = append(steps, g.popped()...)
 		case g.proxy && p >= 950:
 			steps = append(steps, g.fanOut()...)
+		case g.batches && p >= 800:
+			steps = append(steps, g.batch()...)
 		default:
 			steps = g.burst(steps, g.rng.IntN(Connections), 1+g.rng.IntN(8))
 		}
@@ -67,8 +69,10 @@ func (g *Generator) cross() Step {
 // weight if the last number that any command parsed was out of range, so each SORT is preceded by a
 // command that makes Redis parse another number.
 func (g *Generator) burst(steps []Step, conn, n int) []Step {
+	reselect := false
 	for range n {
 		args := g.command()
+		reselect = reselect || g.proxy && differences.Is(args, "select") && !IsDatabase(args[len(args)-1])
 		if conn == Connections-1 && changesQueue(args[0]) {
 			continue
 		}
@@ -76,6 +80,9 @@ func (g *Generator) burst(steps []Step, conn, n int) []Step {
 			steps = append(steps, Step{Conn: conn, Args: []string{"ZINCRBY", g.tagged("sz"), "none", "m"}})
 		}
 		steps = append(steps, Step{Conn: conn, Args: args})
+	}
+	if reselect { // otherwise a proxy would reject most of the connection's later commands
+		steps = append(steps, Step{Conn: conn, Args: []string{"SELECT", "0"}})
 	}
 	return steps
 }
@@ -142,7 +149,9 @@ func (g *Generator) scanOptions() []string {
 		options = append(options, "COUNT", strconv.Itoa(1+g.rng.IntN(20)))
 	}
 	if g.rng.IntN(3) == 0 {
-		options = append(options, "MATCH", g.glob())
+		if match := []string{"MATCH", g.glob()}; !g.namespace || !revealsPrefix(match) {
+			options = append(options, match...)
+		}
 	}
 	if g.rng.IntN(4) == 0 {
 		options = append(options, "TYPE", "string")
@@ -171,6 +180,7 @@ func (g *Generator) command() []string {
 		args[i], args[j] = args[j], args[i]
 	}
 	if unsafeCommand(args) || hitsBug(g.oracle, args) || g.direct() && isNodeLocal(args) || g.proxy && g.needsStandalone(args) ||
+		g.namespace && revealsPrefix(args) ||
 		g.noMutation && differences.Is(args, "config") || differences.Is(args, "config", "set") && (g.restarts && setsSize(args) || strings.Contains(strings.Join(args, ""), "\x00")) {
 		return []string{"PING"}
 	}

@@ -17,7 +17,7 @@ var pools = map[string][]string{
 		"k0", "k1", "k2", "k3", "k4", "k5", "k6", "k7", "{t}a", "{t}b", "x{t}c", "{}e", "", "bin\x00\xff\r\n", strings.Repeat("long", 100),
 	},
 	"script": {
-		"return redis.call('get',KEYS[1])", "return redis.call('set',KEYS[1],ARGV[1])", "return redis.call('del',KEYS[1])", "return {KEYS,ARGV}",
+		"return redis.call('get',KEYS[1])", "return redis.call('set',KEYS[1],ARGV[1])", "return redis.call('del',KEYS[1])", echoScript,
 		"local v = redis.pcall('incr',KEYS[1]) return {v, redis.call('type',KEYS[1])}", "return redis.pcall('nosuch',KEYS[1])",
 		"redis.call('rpush',KEYS[1],ARGV[1],ARGV[1]) return redis.call('lrange',KEYS[1],0,-1)", "redis.pcall('hset',KEYS[1],'f0',ARGV[1]) error('later')",
 		"return {redis.pcall('zadd',KEYS[1],1.5,ARGV[1]), redis.pcall('zscore',KEYS[1],ARGV[1])}", "return redis.call('lpop',KEYS[1]) or redis.status_reply('none')",

@@ -2,6 +2,7 @@ package workload
 
 import (
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/cairndb/cairn/tools/difftest/differences"
@@ -51,10 +52,34 @@ func (g *Generator) fanOut() (steps []Step) {
 	for range 1 + g.rng.IntN(16) {
 		g.changeTag()
 		args := g.expand(fanOutLines)
+		if g.namespace && revealsPrefix(args) {
+			continue
+		}
 		g.distribute(args)
 		steps = append(steps, Step{Conn: conn, Args: args})
 	}
 	return steps
+}
+
+// batch returns a transaction whose commands all have keys, in any slots.
+func (g *Generator) batch() []Step {
+	conn := g.rng.IntN(Connections - 1)
+	steps := []Step{{Conn: conn, Args: []string{"MULTI"}}}
+	for _, s := range slices.Concat(g.burst(nil, conn, g.rng.IntN(5)), g.fanOut(), g.burst(nil, conn, g.rng.IntN(5))) {
+		if row := Lookup(s.Args); row != nil && len(row.Keys) > 0 {
+			steps = append(steps, Step{Conn: conn, Args: s.Args})
+		}
+	}
+	return append(steps, Step{Conn: conn, Args: []string{"EXEC"}})
+}
+
+// Databases is the number of databases that the servers must have.
+const Databases = 16
+
+// IsDatabase reports whether SELECT accepts an index.
+func IsDatabase(index string) bool {
+	db, _ := strconv.Atoi(index)
+	return strconv.Itoa(db) == index && 0 <= db && db < Databases
 }
 
 // glob returns a pattern for KEYS or SCAN. Behind a proxy, it may select one hash tag or all.
@@ -80,6 +105,12 @@ func (g *Generator) needsStandalone(args []string) bool {
 		}
 	}
 	return differences.Is(args, "swapdb")
+}
+
+// revealsPrefix reports whether a command behaves differently in a namespace: scripts see the
+// prefix, "**" matches the empty key, and a shard channel is not in the slot of the keys.
+func revealsPrefix(args []string) bool {
+	return slices.Contains(args, echoScript) || slices.Contains(args, "**") || differences.Is(args, "spublish")
 }
 
 // inOneSlot gives all keys of a Block step the same hash tag.

@@ -1,5 +1,7 @@
 package workload
 
+const echoScript = "return {KEYS,ARGV}"
+
 // usualScripts are typical application scripts: rate limiters, locks, queues and leaderboards. All
 // take the same keys (a sorted set, a hash, a string and a list) and the same arguments (a time, a
 // name and an amount).

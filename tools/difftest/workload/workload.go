@@ -26,6 +26,10 @@ type Options struct {
 	// Proxy generates steps for "cairn proxy". Despite Tags, they include blocking scenarios and
 	// commands for the entire keyspace, and the commands of [IsSplit] span slots.
 	Proxy bool
+	// Namespace omits the few commands whose replies depend on the prefix of a proxy's namespace.
+	Namespace bool
+	// SplitTransactions adds transactions that span the slots of Tags.
+	SplitTransactions bool
 	// MaxTTL, if positive, makes about half of all expiries at most this long. Replies then depend
 	// on timing. The other expiries are more than a day ahead, in the past, or invalid.
 	MaxTTL time.Duration
@@ -44,6 +48,8 @@ type Generator struct {
 	scenarios []string // keys of blockScenarios
 	tags      []string
 	proxy     bool
+	namespace bool
+	batches   bool // see Options.SplitTransactions
 	maxTTL    time.Duration
 	now       time.Time
 
@@ -60,6 +66,7 @@ type Generator struct {
 // New returns a generator. It panics if a family does not exist, or if [Supports] is false.
 func New(o Options) *Generator {
 	g := &Generator{rng: rand.New(rand.NewPCG(o.Seed, 0)), oracle: o.Oracle, tags: o.Tags, proxy: o.Proxy, maxTTL: o.MaxTTL, now: time.Now().Truncate(time.Hour)}
+	g.namespace, g.batches = o.Namespace, o.SplitTransactions
 	if len(o.Families) == 0 {
 		o.Families = Families()
 	}
