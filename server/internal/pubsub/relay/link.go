@@ -36,6 +36,7 @@ type link struct {
 	probed atomic.Uint64 // the last probe on the current stream
 
 	// Guarded by Relay.mu:
+	listed    time.Time // when the peer was last among Relay.peers
 	connected bool
 	changes   []change       // not yet sent to the peer
 	counts    []pubsub.Count // likewise

@@ -186,6 +186,25 @@ func TestGreetingRestoresSubscriptions(t *testing.T) {
 	}
 }
 
+func TestRemovedNodeBrieflyReachesProxiedSubscribers(t *testing.T) {
+	t.Parallel()
+	for _, proxied := range []bool{true, false} {
+		bubble.Test(t, func(t *testing.T) {
+			a, b := pair(t)
+			subscribe(b, proxied, pubsub.Channel, "news")
+			b.mu.Lock()
+			b.o.Peers = func() []slotmap.NodeID { return nil }
+			b.mu.Unlock()
+			time.Sleep(removalGrace / 2)
+			during := a.HasSubscribers()
+			time.Sleep(removalGrace)
+			if after := a.HasSubscribers(); during != proxied || after {
+				t.Errorf("proxied: %v; connected during the grace period: %v, and after it: %v", proxied, during, after)
+			}
+		})
+	}
+}
+
 func TestNamesAreBounded(t *testing.T) {
 	t.Parallel()
 	for size, channels := range map[int]int{maxName + 1: 1, maxName: maxNameBytes/maxName + 1} {

@@ -60,6 +60,9 @@ const (
 	tickInterval = 200 * time.Millisecond
 	// countInterval is the minimum time between reports of counts that no client waits for.
 	countInterval = 10 * time.Millisecond
+	// removalGrace is how long proxied subscribers still receive from a node that has been removed,
+	// because proxies publish there until they notice.
+	removalGrace = 6 * time.Second
 	// interestTTL is how long an interest is retained after its last subscriber leaves, so that
 	// short-lived subscribers do not cause an announcement to all nodes each time.
 	interestTTL = 10 * time.Second
@@ -234,8 +237,13 @@ func (r *Relay) connect() {
 			r.links[id] = newLink(r, id)
 		}
 	}
+	now := time.Now()
 	for id, l := range r.links {
-		if !peers[id] {
+		switch {
+		case peers[id]:
+			l.listed = now
+		case l.connected && r.o.Hub.HasProxied() && now.Sub(l.listed) < removalGrace:
+		default:
 			l.cancel()
 			delete(r.links, id)
 		}
