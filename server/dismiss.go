@@ -41,7 +41,7 @@ func (d *dismissal) retryDelayed() {
 // It takes about a second at most, or a few if proxies are slow to move their subscribers. It
 // should be followed by Shutdown.
 func (s *Server) Dismiss() {
-	awaitSubscribers := s.node.MoveSubscribers()
+	awaitSubscribers, _ := s.node.MoveSubscribers()
 	defer awaitSubscribers()
 	d, began := &s.dismissal, time.Now()
 	s.node.Clients.PauseForStop(began)

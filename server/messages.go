@@ -3,6 +3,7 @@ package server
 import (
 	"github.com/cairndb/cairn/server/command"
 	"github.com/cairndb/cairn/server/config"
+	"github.com/cairndb/cairn/server/internal/pubsub"
 	"github.com/cairndb/cairn/server/internal/pubsub/relay"
 )
 
@@ -56,7 +57,7 @@ func (s *Server) finalizeAndSync(c *conn) <-chan struct{} {
 	}
 	scope := c.Messages.TakeUnsynced()
 	if wrote && r.HasProxied() && s.conf.NotifyKeyspaceEvents() != "" {
-		scope |= relay.Publications
+		scope |= relay.Events
 	}
 	if scope == 0 {
 		return nil
@@ -102,8 +103,8 @@ func (x *executor) announce(c *conn, cmd *command.Command, args [][]byte) verdic
 		return proceed
 	}
 	wait := x.node.Relay.Subscribe(cmd.ChannelKind(), args[1:])
-	// A stopping node rejects delayed requests. A proxy's confirmation waits in finalizeAndSync.
-	if wait == nil || c.Proxied.Load() && x.srv.dismissal.active.Load() {
+	// A proxy's confirmations wait in finalizeAndSync instead, once per pipeline.
+	if wait == nil || c.Proxied.Load() && cmd.ChannelKind() != pubsub.Shard {
 		return proceed
 	}
 	return c.delayUntil(wait)

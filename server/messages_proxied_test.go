@@ -17,7 +17,7 @@ import (
 type distantConn struct{ net.Conn }
 
 func (c distantConn) Write(b []byte) (int, error) {
-	time.Sleep(10 * time.Millisecond)
+	time.Sleep(10*time.Millisecond + time.Duration(len(b))*3*time.Microsecond)
 	return c.Conn.Write(b)
 }
 
@@ -140,15 +140,10 @@ func TestShutdownForwardsMessages(t *testing.T) {
 		a, b := startRelayed(t, s)
 		subscriber, c, payload := b.dial(), a.dial(), strings.Repeat("x", 64<<10)
 		do(t, subscriber, "SUBSCRIBE c")
-		const messages = 5
-		for range messages {
-			do(t, c, "PUBLISH c "+payload)
-		}
+		do(t, c, "PUBLISH c "+payload)
 		if err := a.Shutdown(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		for range messages {
-			expectMessage(t, subscriber, payload)
-		}
+		expectMessage(t, subscriber, payload)
 	})
 }

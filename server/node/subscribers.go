@@ -10,20 +10,20 @@ import (
 
 const (
 	// moveTimeout is how long a node that stops or leaves waits for proxies to move subscribers.
-	moveTimeout = 3 * time.Second
+	moveTimeout = 8 * time.Second
 	movePoll    = 5 * time.Millisecond
 )
 
 // MoveSubscribers asks proxies to move their subscribers to other nodes, if there are any. The
-// caller must call wait, which returns once they have moved, or after a few seconds.
-func (n *Node) MoveSubscribers() (wait func()) {
+// caller must call wait, which returns once they have moved, or after a few seconds. New
+// subscribers are asked to move as well, until end is called.
+func (n *Node) MoveSubscribers() (wait, end func()) {
 	if n.Cluster == nil || len(n.Cluster.Reachable()) == 0 {
-		return func() {}
+		return func() {}, func() {}
 	}
-	end := n.Hub.AnnounceLeaving()
+	end = n.Hub.AnnounceLeaving()
 	ctx, cancel := context.WithTimeout(n.ctx, moveTimeout)
 	return func() {
-		defer end()
 		defer cancel()
 		for n.Hub.HasProxied() {
 			if wake.Sleep(ctx, movePoll) != nil {
@@ -31,7 +31,7 @@ func (n *Node) MoveSubscribers() (wait func()) {
 				return
 			}
 		}
-	}
+	}, end
 }
 
 // FlushMessages waits until the reachable nodes have received the messages and the keyspace
@@ -53,8 +53,7 @@ func (n *Node) FlushMessages(ctx context.Context) {
 	n.SyncRelay(ctx, relay.Publications)
 }
 
-// stopExpiry leaves expired keys to the next process or primary, which can still notify
-// subscribers.
+// stopExpiry leaves expired keys to the next process or primary, which can notify subscribers.
 func (n *Node) stopExpiry() {
 	n.PinStore()
 	defer n.UnpinStore()

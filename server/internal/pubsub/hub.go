@@ -255,14 +255,12 @@ func (h *Hub) Publish(kind Kind, channel, payload []byte) int {
 
 // PublishEvent is like Publish, for a keyspace notification. See Publication for shardOnly.
 func (h *Hub) PublishEvent(channel, payload []byte, shardOnly bool) {
-	h.publish(&Publication{Channel: channel, Payload: payload, ShardOnly: shardOnly}, nil)
+	h.publish(&Publication{Channel: channel, Payload: payload, Event: true, ShardOnly: shardOnly}, nil)
 }
 
 func (h *Hub) publish(p *Publication, except *Mailbox) int {
-	if p.Kind == Channel && h.needsStamp(p.Channel) {
-		h.stampMu.Lock()
+	if h.number(p, h.ProxiedElsewhere != nil && h.ProxiedElsewhere(p.Channel)) {
 		defer h.stampMu.Unlock()
-		p.Stamp = h.nextStamp()
 	}
 	if h.Forward != nil {
 		h.Forward(*p)
@@ -314,7 +312,7 @@ func (t *topic) deliver(p *Publication, m *Message, limit int64, except *Mailbox
 	}
 	for _, s := range t.subscribers {
 		switch {
-		case s.box == except:
+		case s.box == except, s.box.Proxied && p.unnumbered:
 		case s.box.Proxied:
 			s.box.Post(stamped, limit)
 		case !p.ProxiedOnly:

@@ -24,12 +24,16 @@ func NewMessage(text, plain []byte) *Message { return &Message{text: text, plain
 // Publication is a message on its way to the subscribers of a channel.
 type Publication struct {
 	Kind Kind
+	// Event marks a keyspace notification on the publishing node.
+	Event bool
 	// ShardOnly is set on the publishing node, and makes the message ProxiedOnly in other shards.
 	ShardOnly bool
 	// ProxiedOnly withholds the message from subscribers that are not proxied.
 	ProxiedOnly      bool
 	Channel, Payload []byte
 	Stamp            Stamp
+
+	unnumbered bool // see Hub.number
 }
 
 // Notice is a message whose delivery is deferred until the writes that it describes can no longer

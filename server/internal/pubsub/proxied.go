@@ -18,13 +18,32 @@ type Stamp struct{ Origin, Seq uint64 }
 // leaving asks a proxy to move its subscriber to another node.
 var leaving = []byte("+LEAVING\r\n")
 
-// nextStamp returns a new stamp. The caller holds stampMu.
-func (h *Hub) nextStamp() Stamp {
+// number stamps a publication that has a proxied subscriber here or elsewhere, and reports whether
+// it did. If so, the caller must deliver it and unlock stampMu. If not, proxied subscribers that
+// arrive before the delivery do not receive it.
+func (h *Hub) number(p *Publication, elsewhere bool) bool {
+	if p.Kind != Channel {
+		return false
+	}
+	if p.unnumbered = !elsewhere && !h.proxiedHere(p.Channel); p.unnumbered {
+		return false
+	}
+	h.stampMu.Lock()
 	if h.stamp.Seq == 0 {
 		h.stamp.Origin = rand.Uint64()
 	}
 	h.stamp.Seq++
-	return h.stamp
+	p.Stamp = h.stamp
+	return true
+}
+
+// DeliverUnnumbered is like Deliver, for a message whose publisher knew of no proxied subscriber.
+// If there is one by now, it is new and has no second copy, so this node can number the message.
+func (h *Hub) DeliverUnnumbered(p Publication) {
+	if h.number(&p, false) {
+		defer h.stampMu.Unlock()
+	}
+	h.Deliver(p)
 }
 
 // stamped returns the message in the form that proxied subscribers receive.
@@ -39,11 +58,8 @@ func (m *Message) stamped(s Stamp) *Message {
 	return &Message{text: append(b, m.text...), stampLen: uint8(len(b))}
 }
 
-// needsStamp reports whether a proxied subscriber on any node receives a channel's messages.
-func (h *Hub) needsStamp(channel []byte) bool {
-	if h.ProxiedElsewhere != nil && h.ProxiedElsewhere(channel) {
-		return true
-	}
+// proxiedHere reports whether a proxied subscriber on this node receives a channel's messages.
+func (h *Hub) proxiedHere(channel []byte) bool {
 	if !h.HasProxied() {
 		return false
 	}

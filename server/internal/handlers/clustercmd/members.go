@@ -95,7 +95,8 @@ func clusterReset(c *command.Ctx) {
 		replyChange(c, err)
 	case n.View().Self().Primary != "" || n.Cluster.Formed():
 		awaitChange(c, func() error {
-			awaitSubscribers := n.MoveSubscribers()
+			awaitSubscribers, end := n.MoveSubscribers()
+			defer end()
 			awaitSubscribers()
 			replica, err := n.Cluster.Leave(hard, func() error {
 				n.PinStore()

@@ -144,6 +144,7 @@ func (l *link) write(conn net.Conn, ended <-chan struct{}) {
 func (l *link) read(conn net.Conn) {
 	in := bufio.NewReaderSize(conn, readSize)
 	var buf []byte
+	extended := false // the peer knows all frame types
 	for {
 		_ = conn.SetReadDeadline(time.Now().Add(streamTimeout))
 		kind, body, err := readFrame(in, buf)
@@ -156,10 +157,13 @@ func (l *link) read(conn net.Conn) {
 		case kind == frameAck && len(body) >= 8:
 			l.acks.ack(binary.BigEndian.Uint64(body))
 		case kind == frameProbe && len(body) >= 8:
+			extended = true
 			l.probed.Store(binary.BigEndian.Uint64(body))
 			wake.Notify(l.wake)
 		case kind == frameMessage || kind == frameStamped:
-			if p, ok := parseMessage(kind, body); ok {
+			if p, ok := parseMessage(kind, body); ok && extended && kind == frameMessage {
+				l.r.o.Hub.DeliverUnnumbered(p)
+			} else if ok {
 				l.r.o.Hub.Deliver(p)
 			}
 		}

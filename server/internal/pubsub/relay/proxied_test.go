@@ -81,6 +81,23 @@ func TestStampsAscendAndAgreeOnAllNodes(t *testing.T) {
 	})
 }
 
+func TestMessageThatPrecedesTheCountIsStamped(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		a, b := pair(t)
+		subscribe(b, false, pubsub.Channel, "news")
+		synctest.Wait() // no further count is reported for countInterval
+		box := pubsub.NewMailbox(func() {})
+		box.Proxied = true
+		b.o.Hub.Subscribe(box, pubsub.Channel, news)
+		a.o.Hub.Publish(pubsub.Channel, news, nil)
+		await(a.Sync(Publications))
+		if got := take(box); a.HasProxied() || !strings.HasPrefix(got, "+M ") {
+			t.Errorf("counted: %v; received %q", a.HasProxied(), got)
+		}
+	})
+}
+
 func TestEventsOfOtherShardsReachOnlyProxiedSubscribers(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
@@ -113,6 +130,9 @@ func TestHungSubscriberDelaysOnce(t *testing.T) {
 			if got := await(r.Sync(Publications)); got != want {
 				t.Errorf("waited %v, want %v", got, want)
 			}
+		}
+		if hub.Publish(pubsub.Channel, news, nil); r.Sync(Events) != nil {
+			t.Error("a write waits for a message that is not a keyspace notification")
 		}
 		publish(ackTimeout)
 		publish(0)

@@ -46,6 +46,9 @@ type reader struct {
 	probeMu  sync.Mutex    // orders probes
 	probes   atomic.Uint64 // sequence number of the last probe
 	receipts acks
+	// These are like unprobed and probes, for keyspace notifications to proxied subscribers.
+	unprobedEvent atomic.Bool
+	eventProbe    uint64 // guarded by probeMu
 }
 
 // forward sends a message to the interested peers. It implements Hub.Forward.
@@ -60,9 +63,10 @@ func (r *Relay) forward(p pubsub.Publication) {
 	var plain, stamped, proxiedOnly *pubsub.Message
 	post := func(peer *reader) {
 		variant, text := p, &stamped
+		proxiedEvent := p.Event && p.Stamp.Seq != 0 && peer.counts.proxied(h, p.Channel)
 		switch {
 		case p.ShardOnly && !r.o.IsReplica(peer.id):
-			if p.Stamp.Seq == 0 || !peer.counts.proxied(h, p.Channel) {
+			if !proxiedEvent {
 				return
 			}
 			variant.ProxiedOnly, text = true, &proxiedOnly
@@ -75,6 +79,9 @@ func (r *Relay) forward(p pubsub.Publication) {
 		peer.box.Post(*text, maxQueuedBytes)
 		if !peer.unprobed.Load() { // cheaper than the store
 			peer.unprobed.Store(true)
+		}
+		if proxiedEvent {
+			peer.unprobedEvent.Store(true)
 		}
 	}
 	named := s.channels[h]
@@ -91,12 +98,19 @@ func (r *Relay) forward(p pubsub.Publication) {
 	}
 }
 
-// probe returns the sequence number of a probe that follows all messages so far.
-func (r *reader) probe() uint64 {
+// probe returns the sequence number of a probe that follows all messages in scope so far.
+func (r *reader) probe(scope Scope) uint64 {
 	r.probeMu.Lock()
 	defer r.probeMu.Unlock()
+	event := r.unprobedEvent.Swap(false)
+	if !event && scope&Publications == 0 {
+		return r.eventProbe
+	}
 	if r.unprobed.Swap(false) {
 		r.postSeq(frameProbe, r.probes.Add(1))
+	}
+	if event {
+		r.eventProbe = r.probes.Load()
 	}
 	return r.probes.Load()
 }
@@ -204,7 +218,9 @@ func (r *Relay) handle(peer *reader, kind byte, body []byte) error {
 	case kind == frameCount:
 		return r.readers.applyCount(peer, body)
 	case kind == frameReceipt && len(body) >= 8:
-		peer.extended.Store(true)
+		if !peer.extended.Swap(true) {
+			peer.postSeq(frameProbe, 0)
+		}
 		peer.receipts.ack(binary.BigEndian.Uint64(body))
 	case kind == frameInterest && len(body) >= 8:
 		if err := r.readers.applyChanges(peer, body[8:]); err != nil {

@@ -8,8 +8,7 @@
 //
 // A proxy presents the cluster as one server, so its connections need more: each node also reports
 // its subscriber counts (counts.go), replies wait for the peers (Relay.Sync), and a node that
-// starts asks its peers to connect (greeting.go). A dead or hung peer is awaited only once
-// (acks.go).
+// starts asks its peers to connect (greeting.go). A hung peer is awaited only once (acks.go).
 //
 // Each frame is length(4) type(1) body. Integers are big-endian.
 //
@@ -26,7 +25,7 @@
 //
 // Channels are announced by hash. A collision only forwards a message that has no subscriber. A
 // node ignores frames of unknown types, and any bytes after the fields that it knows. Older nodes
-// know only 'w', 'k' and 'm'. The others begin each stream with a receipt, to identify themselves.
+// know only 'w', 'k' and 'm'. The others identify themselves with receipt 0 and probe 0.
 package relay
 
 import (
@@ -167,6 +166,8 @@ type Scope uint8
 const (
 	// Publications waits until the peers have delivered this node's messages to their mailboxes.
 	Publications Scope = 1 << iota
+	// Events is like Publications, but only for keyspace notifications to proxied subscribers.
+	Events
 	// Subscriptions waits until the peers have this node's subscriber counts, and this node has
 	// delivered their messages to its mailboxes.
 	Subscriptions
@@ -176,9 +177,9 @@ const (
 // the call, or nil if they already have. It is closed within a second.
 func (r *Relay) Sync(scope Scope) <-chan struct{} {
 	b := newBarrier()
-	if scope&Publications != 0 {
+	if scope&(Publications|Events) != 0 {
 		for peer := range r.readers.each {
-			peer.receipts.await(b, peer.probe())
+			peer.receipts.await(b, peer.probe(scope))
 		}
 	}
 	if scope&Subscriptions != 0 {
