@@ -26,7 +26,9 @@ import (
 func TestProgramsThroughProxy(t *testing.T) {
 	testnode.Parallel(t)
 	programs := unchangedPrograms(t)
-	var directives, flags []string
+	// By default, the nodes of a drained shard become replicas, and cannot get slots again.
+	directives := []string{"--cluster-allow-replica-migration", "no"}
+	var flags []string
 	for _, p := range programs {
 		directives = append(directives, "--user", p.name, "on", ">secret", "~"+p.tag+"*", "&*", "+@all")
 		flags = append(flags, p.proxyFlag())

@@ -70,7 +70,7 @@ func (r *rebalancing) wait() (err error) {
 	r.t.Helper()
 	select {
 	case err = <-r.done:
-	case <-time.After(3 * time.Minute):
+	case <-time.After(soak.Size(3*time.Minute, 6*time.Minute)):
 		r.t.Fatalf("cairn cluster rebalance did not exit\n%s", r.out.String())
 	}
 	return err
