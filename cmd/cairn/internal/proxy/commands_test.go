@@ -240,7 +240,7 @@ func testUnconfirmedSubscriptions(t *testing.T, f fixture) {
 
 func TestReadWaitsForEarlierSubscription(t *testing.T) {
 	t.Parallel()
-	n := startFakeNode(t, held, "+v")
+	n := startFakeNode(t, "+OK"+held, "+v")
 	p := startProxy(t, n.addr)
 	reader, began := connect(t, p.addr), time.Now()
 	connect(t, p.addr).send("SUBSCRIBE result")

@@ -45,7 +45,7 @@ func testDepartures(t *testing.T, f fixture) {
 func TestDepartureBehindSlowRead(t *testing.T) {
 	t.Parallel()
 	for _, halfClose := range []bool{false, true} {
-		n := startFakeNode(t, held, "+OK")
+		n := startFakeNode(t, "+OK"+held, "+OK")
 		p := startProxy(t, n.addr, func(o *Options) { o.MaxClients = 1 })
 		c := connect(t, p.addr)
 		c.send("GET a", "PING", "SET b old")

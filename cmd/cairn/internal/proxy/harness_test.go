@@ -211,8 +211,8 @@ type fakeNode struct {
 // These replies make a fakeNode close the connection, or stop responding on all connections.
 const disconnect, hang = "(disconnect)", "(hang)"
 
-// held makes a fakeNode reply only once its release channel is closed.
-const held = "+held"
+// held, at the end of a reply, makes a fakeNode receive from its release channel first.
+const held = "(held)"
 
 // startFakeNode replaces SELF in the replies with the node's address. The last reply repeats.
 func startFakeNode(t *testing.T, replies ...string) *fakeNode {
@@ -234,10 +234,11 @@ func (n *fakeNode) serve(c *wire.Conn) {
 		case disconnect:
 			closeGracefully(c.Conn)
 		case hang:
-		case held:
-			<-n.release
-			fallthrough
 		default:
+			if strings.HasSuffix(reply, held) {
+				<-n.release
+				reply = strings.TrimSuffix(reply, held)
+			}
 			_, _ = c.Write([]byte(strings.ReplaceAll(reply, "SELF", n.addr) + "\r\n"))
 		}
 	}

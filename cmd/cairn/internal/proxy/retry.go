@@ -110,8 +110,8 @@ func (s *session) retry(o *op, attempt func() error) error {
 		}
 		next, redirected := redirection(failure.rejection, to.Addr)
 		s.noteFailure(o.slot, to.Addr, failure, next)
-		if o.timeout != nil && clock()-began > s.o.RetryFor/2 && o.state == sent {
-			b, hops = backoff{effect: o.effect}, 0 // the command was blocked, so this is a new outage
+		if o.timeout != nil && o.state == sent && s.wasBlocked(clock()-began, failure) {
+			b, hops = backoff{effect: o.effect}, 0 // this is a new outage
 		}
 		if hops++; redirected && hops <= maxHops {
 			s.stats.redirections.Add(1)
@@ -126,6 +126,15 @@ func (s *session) retry(o *op, attempt func() error) error {
 		}
 		to, hops = wire.Hop{Addr: s.target(s.cluster.view.Load(), o.slot)}, 0
 	}
+}
+
+// wasBlocked reports whether a node had accepted a blocking command that failed after d. Only in an
+// unplanned outage can a node take long to reject it.
+func (s *session) wasBlocked(d time.Duration, failure retryError) bool {
+	code := errorCode(failure.rejection)
+	planned := code == "MOVED" || code == "ASK" || failure.rejection == resp.ErrNodeStopping ||
+		failure.rejection == resp.ErrStopping || errors.Is(failure.cause, errFarewell)
+	return d > s.o.RetryFor/2 || planned && d > maxBackoff
 }
 
 // hasAlternative reports whether a request without keys can go to a better node than addr.

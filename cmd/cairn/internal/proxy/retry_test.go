@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"math"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -162,4 +163,20 @@ func TestNoWaitAfterLongOutage(t *testing.T) {
 	check(t, dead.Start())
 	c := connect(t, proxies[0].addr)
 	poll.Until(t, "the node is used again", func() bool { return c.do("SET a 1") == "OK" })
+}
+
+// Together, the failovers last longer than RetryFor.
+func TestBlockedThroughFrequentFailovers(t *testing.T) {
+	t.Parallel()
+	const failovers = 3 * (maxHops + 1)
+	n := startFakeNode(t, append(slices.Repeat([]string{"-MOVED 15495 SELF" + held}, failovers), "*-1")...)
+	defer close(n.release)
+	c := connect(t, startProxy(t, n.addr, func(o *Options) { o.RetryFor = 6 * maxBackoff }).addr)
+	c.send("BLPOP a 0")
+	for i := range failovers {
+		poll.Until(t, "the pop is sent again", func() bool { return strings.Count(n.received(), "BLPOP") > i })
+		time.Sleep(2 * maxBackoff)
+		n.release <- struct{}{}
+	}
+	c.expect("nil")
 }
