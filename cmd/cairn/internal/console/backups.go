@@ -122,7 +122,7 @@ func (c *Console) past(s *session, r *http.Request) (any, error) {
 		return nil, err
 	}
 	// The page shows plain text without quotes, as in the key browser, so that it can format JSON.
-	if text, ok := unquoted(v.Text); ok && v.Type == "string" && readable(text) {
+	if text, ok := unquoted(v.Text); ok && v.Type == "string" && human.IsText(text) {
 		v.Text = text
 	}
 	return v, nil

@@ -65,7 +65,7 @@ func (c *Console) element(s *session, r *http.Request) (any, error) {
 			return err
 		}
 		text, err := ref.load(conn)
-		out = element{Text: text, Version: versionOf(text), Escaped: !readable(text) || strings.Contains(text, "\r")}
+		out = element{Text: text, Version: versionOf(text), Escaped: !human.IsText(text) || strings.Contains(text, "\r")}
 		if out.Escaped {
 			out.Text = human.Quote(text)
 		}

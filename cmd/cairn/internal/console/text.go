@@ -5,7 +5,6 @@ import (
 	"net/http"
 	"strconv"
 	"strings"
-	"unicode"
 	"unicode/utf8"
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/human"
@@ -53,15 +52,11 @@ func cellOf(s string, limit int) cell {
 	if len(s) > limit {
 		s, c.Cut = wholeRunes(s[:limit]), true
 	}
-	if c.Binary = !readable(s); c.Binary {
+	if c.Binary = !human.IsText(s); c.Binary {
 		s = human.Quote(s)
 	}
 	c.Text = s
 	return c
-}
-
-func readable(s string) bool {
-	return utf8.ValidString(s) && !strings.ContainsFunc(s, func(r rune) bool { return !unicode.IsPrint(r) && !unicode.IsSpace(r) })
 }
 
 // wholeRunes removes an incomplete UTF-8 sequence from the end of a truncated string.
@@ -99,7 +94,7 @@ func writeReply(b *strings.Builder, v wire.Value, indent string) {
 		b.WriteString(v.Text + "\n")
 	case v.Kind == '*' || v.Kind == '~' || v.Kind == '%' || v.Kind == '>':
 		writeElements(b, v.Elems, indent)
-	case strings.Contains(v.Text, "\r\n") && readable(v.Text): // INFO and similar replies
+	case strings.Contains(v.Text, "\r\n") && human.IsText(v.Text): // INFO and similar replies
 		b.WriteString(v.Text[:min(len(v.Text), maxText)])
 	default:
 		c := cellOf(v.Text, maxText/4)

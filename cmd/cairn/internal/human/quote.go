@@ -1,6 +1,7 @@
 package human
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"unicode"
@@ -9,12 +10,38 @@ import (
 
 // Word formats s as an argument of an inline command, with quotes only if it needs them.
 func Word(s string) string {
-	if s == "" || strings.ContainsFunc(s, func(r rune) bool {
-		return r == utf8.RuneError || r == '"' || r == '\'' || r == '\\' || unicode.IsSpace(r) || !unicode.IsPrint(r)
-	}) {
-		return Quote(s)
+	for i, r := range s {
+		if r == utf8.RuneError || r == '"' || r == '\'' || r == '\\' || r == ' ' || !isShown(s[:i], r) {
+			return Quote(s)
+		}
 	}
-	return s
+	return cmp.Or(s, `""`)
+}
+
+// isShown reports whether r needs no escape after the given text. Joiners and tags are invisible,
+// so they are escaped except where they shape a letter or an emoji.
+func isShown(before string, r rune) bool {
+	if unicode.IsPrint(r) {
+		return true
+	}
+	previous, _ := utf8.DecodeLastRuneInString(before)
+	if isTag(r) {
+		const flag, maxTags = "\U0001f3f4", 8
+		tail := before[max(0, len(before)-maxTags*utf8.UTFMax):]
+		return strings.HasSuffix(strings.TrimRightFunc(tail, isTag), flag)
+	}
+	return unicode.Is(unicode.Join_Control, r) && previous > unicode.MaxLatin1 && previous != utf8.RuneError && unicode.IsPrint(previous)
+}
+
+func isTag(r rune) bool { return '\U000e0020' <= r && r <= '\U000e007f' }
+
+// IsText reports whether s is text in any language, as opposed to binary data. That includes
+// formatting characters, and characters that are newer than Go's Unicode tables. It excludes
+// directional overrides, which disguise the order of the text.
+func IsText(s string) bool {
+	return utf8.ValidString(s) && !strings.ContainsFunc(s, func(r rune) bool {
+		return unicode.IsControl(r) && !unicode.IsSpace(r) || r == '\u202d' || r == '\u202e' || unicode.Is(unicode.Noncharacter_Code_Point, r)
+	})
 }
 
 // Quote encloses s in double quotes, with \xhh for unprintable bytes.
@@ -33,7 +60,7 @@ func Quote(s string) string {
 			b.WriteString(`\r`)
 		case r == '\t':
 			b.WriteString(`\t`)
-		case r == utf8.RuneError && n <= 1, !unicode.IsPrint(r):
+		case r == utf8.RuneError && n <= 1, !isShown(s[:i], r):
 			for _, c := range []byte(s[i : i+n]) {
 				fmt.Fprintf(&b, `\x%02x`, c)
 			}
