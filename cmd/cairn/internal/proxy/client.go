@@ -136,6 +136,20 @@ func (c *client) read(b []byte, timeout time.Duration) (int, error) {
 	return n, nil
 }
 
+// hasInput needs an idle client whose last read has timed out, so that TLS buffers no record.
+func (c *client) hasInput() bool {
+	return len(c.backlog.chunks) > 0 || c.readErr != nil || !isQuiet(c.conn)
+}
+
+// awaitInput waits like read, but consumes nothing. The client must be idle.
+func (c *client) awaitInput() {
+	if c.draining.Err() == nil {
+		c.reads.Add(1)
+		awaitReadable(c.conn)
+		c.reads.Add(1)
+	}
+}
+
 // setBusy leaves a running timer alone: resetting it for each request costs more than an occasional
 // needless readAhead.
 func (c *client) setBusy() {

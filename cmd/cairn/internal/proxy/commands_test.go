@@ -3,6 +3,7 @@ package proxy
 import (
 	"fmt"
 	"io"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -45,7 +46,8 @@ func TestCluster(t *testing.T) {
 		"failed select": testFailedSelect, "client list": testClientList, "whole keyspace": testWholeKeyspace,
 		"namespace": testNamespace, "namespace events": testNamespaceEvents, "split transactions": testSplitTransactions,
 		"concurrent logins": testConcurrentLogins, "unconfirmed subscriptions": testUnconfirmedSubscriptions,
-		"recalled batch": testRecalledBatch, "several proxies": testSeveralProxies,
+		"unread subscriptions": testUnreadSubscriptions,
+		"recalled batch":       testRecalledBatch, "several proxies": testSeveralProxies,
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := fixture{nodes, startProxy(t, nodes[0].Addr(), smallMemory)}
@@ -236,6 +238,27 @@ func testUnconfirmedSubscriptions(t *testing.T, f fixture) {
 	poll.Until(t, "the subscription has moved", func() bool { return node.do("PUBSUB NUMSUB z") == "[z 0]" })
 	node.play("PUBLISH z m => 0")
 	c.expect("[message z m]")
+}
+
+func testUnreadSubscriptions(t *testing.T, f fixture) {
+	if runtime.GOOS != "linux" {
+		t.Skip("needs epoll")
+	}
+	subscriber, publisher := connect(t, f.addr), connect(t, f.addr)
+	subscriber.play("SUBSCRIBE c => [subscribe c 1]")
+	for i := range 100 {
+		subscriber.play("UNSUBSCRIBE => [unsubscribe c 0]")
+		publisher.play("PUBLISH c early => 0") // returns once the subscriber is idle
+		began := time.Now()
+		subscriber.send("SUBSCRIBE c")
+		if got := publisher.do("PUBLISH c m"); got != "1" {
+			if time.Since(began) < fenceTimeout {
+				t.Errorf("round %d: PUBLISH has overtaken SUBSCRIBE, and returned %s", i, got)
+			}
+			return
+		}
+		subscriber.expect("[subscribe c 1]", "[message c m]")
+	}
 }
 
 func TestReadWaitsForEarlierSubscription(t *testing.T) {

@@ -17,6 +17,9 @@ func (s *session) dispatch(args [][]byte) error {
 	if err := s.confirmSubscriptions(); err != nil {
 		return err
 	}
+	if !s.subscribing {
+		s.lowerFence()
+	}
 	if s.awaitsFences && (r.usesDatabase || r.class == onHub) {
 		s.awaitsFences = false
 		s.awaitFences()

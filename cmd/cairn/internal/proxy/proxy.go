@@ -104,7 +104,8 @@ func New(ctx context.Context, o Options) (*Proxy, error) {
 	p.budget.limit, p.budget.turn, p.budget.evict = bufferLimit(o.Memory), make(chan struct{}, 1), p.sessions.evict
 	p.spill.limit, p.spill.logger = o.SpillLimit, o.Logger
 	p.pool.idle, p.sessions.connected = map[string][]*link{}, map[int64]*session{}
-	p.namespaces, p.fences.raised = map[string]*namespace{}, map[application][]*fence{}
+	p.fences.init()
+	p.namespaces = map[string]*namespace{}
 	for user, prefix := range o.Namespaces {
 		p.namespaces[user] = newNamespace(prefix)
 	}
@@ -120,6 +121,7 @@ func New(ctx context.Context, o Options) (*Proxy, error) {
 func (p *Proxy) Close() {
 	p.closeIdle(0)
 	p.cluster.close()
+	p.fences.sockets.close()
 }
 
 // Serve accepts clients until ctx is done. It then lets running requests finish, and closes l and

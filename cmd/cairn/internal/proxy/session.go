@@ -234,9 +234,13 @@ func (s *session) read() error {
 		_ = s.fail(errMemory)
 		return errMemory
 	}
-	if s.fence != nil {
+	if s.fence != nil || s.subscription != nil {
 		return s.readFenced()
 	}
+	return s.readUnlocked()
+}
+
+func (s *session) readUnlocked() error {
 	s.outMu.Unlock()
 	defer s.outMu.Lock()
 	n, err := s.client.read(s.in.Space(minRead), 0)

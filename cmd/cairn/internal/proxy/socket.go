@@ -28,11 +28,22 @@ func peerOf(conn net.Conn) (p peerState) {
 
 // isQuiet reports whether a connection is open and has nothing to read.
 func isQuiet(conn net.Conn) (quiet bool) {
-	supported := withDescriptor(conn, func(fd int) {
-		_, _, err := syscall.Recvfrom(fd, make([]byte, 1), syscall.MSG_PEEK)
-		quiet = errors.Is(err, syscall.EAGAIN)
-	})
+	supported := withDescriptor(conn, func(fd int) { quiet = wouldBlock(fd) })
 	return quiet || !supported
+}
+
+func wouldBlock(fd int) bool {
+	_, _, err := syscall.Recvfrom(fd, make([]byte, 1), syscall.MSG_PEEK)
+	return errors.Is(err, syscall.EAGAIN)
+}
+
+// awaitReadable returns once a read from a socket would not block.
+func awaitReadable(conn net.Conn) {
+	if socket, ok := socketOf(conn).(syscall.Conn); ok {
+		if raw, err := socket.SyscallConn(); err == nil {
+			_ = raw.Read(func(fd uintptr) bool { return !wouldBlock(int(fd)) })
+		}
+	}
 }
 
 // withDescriptor calls fn unless conn is closed. It reports whether conn is a socket.
