@@ -38,11 +38,17 @@ type Options struct {
 	Encoding  string // a name such as windows-1251; a byte-order mark takes precedence
 	Quoting   textfile.Quoting
 	Records   string // the path to the array of records inside a JSON object, such as data.items
+	Null      string // the text of a cell or a partition that stands for null
+	Sheet     string // the name of a workbook's sheet, or its number from 1
+	Member    string // the name of a file in a zip archive
 
 	// Expected lists names that the user has referred to. They help to find a table's header.
 	Expected []string
 	// Note, if set, receives remarks on how the file was interpreted.
 	Note func(text string)
+	// Reject, if set, receives each malformed record after which reading can continue, in the order
+	// of the file. Only its Position and Original are valid. Read returns an error unchanged.
+	Reject func(r *Record, cause error) error
 }
 
 // Validate reports an invalid option.
@@ -50,8 +56,8 @@ func (o Options) Validate() error {
 	if _, err := htmlindex.Get(cmp.Or(o.Encoding, "utf-8")); err != nil {
 		return fmt.Errorf("--encoding %s is unknown: use a name such as windows-1251, macintosh, shift_jis or gbk", textfile.Quote(o.Encoding))
 	}
-	if !slices.Contains([]textfile.Quoting{"", textfile.DoubledQuotes, textfile.BackslashQuotes, textfile.NoQuotes}, o.Quoting) {
-		return fmt.Errorf("--quote %s: expected double, backslash or none", textfile.Quote(string(o.Quoting)))
+	if !slices.Contains([]textfile.Quoting{"", textfile.DoubledQuotes, textfile.BackslashQuotes, textfile.NoQuotes, textfile.PostgresText}, o.Quoting) {
+		return fmt.Errorf("--quote %s: expected double, backslash, postgres or none", textfile.Quote(string(o.Quoting)))
 	}
 	if o.Separator >= utf8.RuneSelf || strings.IndexByte("\"\r\n", o.Separator) >= 0 {
 		return fmt.Errorf("--separator cannot be %q", o.Separator)
@@ -126,3 +132,7 @@ func TempFile() (*os.File, error) {
 	_ = os.Remove(f.Name())
 	return f, nil
 }
+
+// IsContainer reports whether a file is Parquet, a zip archive or a workbook, given its first 8
+// bytes. Read copies such a file to TMPDIR unless its source is an *io.SectionReader.
+func IsContainer(head []byte) bool { return IsParquet(head) || isZip(head) }

@@ -34,9 +34,7 @@ func (r sampleRow) cell(i int) string {
 }
 
 func (r sampleRow) hasAny(names []string) bool {
-	return slices.ContainsFunc(r.cells, func(cell string) bool {
-		return slices.ContainsFunc(names, func(name string) bool { return strings.EqualFold(name, cell) })
-	})
+	return slices.ContainsFunc(r.cells, func(cell string) bool { return containsFold(names, cell) })
 }
 
 // startsWithData reports whether the first of some rows cannot be their header. Years and dates can

@@ -1,6 +1,7 @@
 package dataset
 
 import (
+	"encoding/base64"
 	"iter"
 	"slices"
 	"strconv"
@@ -9,6 +10,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/textfile"
+	"github.com/cairndb/cairn/engine/json"
 )
 
 // Kind is the type of a value.
@@ -30,6 +32,9 @@ const (
 type Field struct {
 	Name string
 	Kind Kind
+	// Time is set for a String that the file declares as a date, a time of day or a timestamp. Its
+	// text is ISO 8601, "infinity" or "-infinity".
+	Time bool
 	// Text is empty for Null, the content of a Cell, String or Binary, and otherwise valid JSON. It
 	// is valid UTF-8 unless the kind is Binary.
 	Text string
@@ -44,6 +49,59 @@ type Record struct {
 	Regional bool
 	// NotData, if not empty, describes in the plural a row that is not one of the table's records.
 	NotData string
+
+	malformed   error    // the cause for Options.Reject
+	header, raw string   // see Original
+	nestedTimes []string // the paths of the members for which Lookup sets Time
+}
+
+// Original returns a record and its table's header, if any, with their line ends. If Options.Reject
+// is set, they are the text of the file, which is converted to UTF-8 only from UTF-16, UTF-32 and
+// Options.Encoding. The row of a Parquet file or a workbook is returned as a line of JSON.
+func (r *Record) Original() (header, text string) {
+	if r.raw == "" {
+		return "", string(appendObject(nil, r.Fields)) + "\n"
+	}
+	if end := r.raw[len(r.raw)-1]; end != '\n' && end != '\r' {
+		return r.header, r.raw + "\n"
+	}
+	return r.header, r.raw
+}
+
+func appendObject(dst []byte, fields []Field) []byte {
+	dst = append(dst, '{')
+	for i, f := range fields {
+		if i > 0 {
+			dst = append(dst, ',')
+		}
+		dst = f.AppendJSON(append(json.AppendQuoted(dst, []byte(f.Name)), ':'))
+	}
+	return append(dst, '}')
+}
+
+// AppendJSON appends the value as JSON. Binary becomes base64.
+func (f Field) AppendJSON(dst []byte) []byte {
+	switch f.Kind {
+	case Null:
+		return append(dst, "null"...)
+	case Cell, String:
+		return json.AppendQuoted(dst, []byte(f.Text))
+	case Binary:
+		return append(base64.StdEncoding.AppendEncode(append(dst, '"'), []byte(f.Text)), '"')
+	}
+	return append(dst, f.Text...)
+}
+
+// KeyText returns the value as part of a key. A key must not depend on spaces around a cell, which
+// are invisible in a spreadsheet, or on the precision with which a file stores its times.
+func (f Field) KeyText() string {
+	switch {
+	case f.Kind == Cell:
+		return strings.TrimSpace(f.Text)
+	case f.Time && strings.HasSuffix(f.Text, "0Z") && strings.Contains(f.Text, "."):
+		return strings.TrimSuffix(strings.TrimRight(f.Text, "0Z"), ".") + "Z"
+	}
+	return f.Text
 }
 
 // Position locates a record in its file.
@@ -70,15 +128,15 @@ func fieldOf(name string, v gjson.Result) Field {
 	case v.Type == gjson.Null:
 		return Field{Name: name}
 	case v.Type == gjson.String:
-		return Field{name, String, v.Str}
+		return Field{Name: name, Kind: String, Text: v.Str}
 	case v.Type == gjson.Number:
-		return Field{name, Number, v.Raw}
+		return Field{Name: name, Kind: Number, Text: v.Raw}
 	case v.IsBool():
-		return Field{name, Bool, v.Raw}
+		return Field{Name: name, Kind: Bool, Text: v.Raw}
 	case v.IsArray():
-		return Field{name, Array, v.Raw}
+		return Field{Name: name, Kind: Array, Text: v.Raw}
 	}
-	return Field{name, Object, v.Raw}
+	return Field{Name: name, Kind: Object, Text: v.Raw}
 }
 
 // Lookup returns the field with a name, or with a path such as customer.id or items.0.sku. Case
@@ -89,10 +147,16 @@ func (r *Record) Lookup(path string) (Field, bool) {
 			return r.Fields[i], true
 		}
 	}
-	if f, ok := lookup(slices.Values(r.Fields), false, path, func(a, b string) bool { return a == b }); ok {
-		return f, true
+	f, ok := lookup(slices.Values(r.Fields), false, path, func(a, b string) bool { return a == b })
+	if !ok {
+		f, ok = lookup(slices.Values(r.Fields), false, path, strings.EqualFold)
 	}
-	return lookup(slices.Values(r.Fields), false, path, strings.EqualFold)
+	f.Time = f.Time || f.Kind == String && containsFold(r.nestedTimes, path)
+	return f, ok
+}
+
+func containsFold(names []string, name string) bool {
+	return slices.ContainsFunc(names, func(other string) bool { return strings.EqualFold(name, other) })
 }
 
 func lookup(fields iter.Seq[Field], isArray bool, path string, equal func(a, b string) bool) (result Field, found bool) {

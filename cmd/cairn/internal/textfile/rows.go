@@ -22,6 +22,7 @@ const (
 	DoubledQuotes   Quoting = "double"    // RFC 4180
 	BackslashQuotes Quoting = "backslash" // a backslash also escapes a quote or a backslash
 	NoQuotes        Quoting = "none"      // a quote is an ordinary character
+	PostgresText    Quoting = "postgres"  // the text format of COPY, which has escapes instead
 	LenientQuotes   Quoting = "lenient"   // also accepts a cell such as `"Big" Ben` as written
 )
 
