@@ -2,12 +2,14 @@ package mapping
 
 import (
 	"cmp"
+	"crypto/rand"
 	"errors"
 	"hash/maphash"
 	"io"
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/dataset"
@@ -60,8 +62,13 @@ var errEnough = errors.New("the sample is complete")
 // Advise reads the start of a file. If it fails after some records, it returns both the advice for
 // those and the error.
 func Advise(name string, in io.Reader, o dataset.Options) (*Advice, error) {
+	return AdviseFrom(name, o, func(fn func(*dataset.Record) error) error { return dataset.Read(name, in, o, fn) })
+}
+
+// AdviseFrom is like Advise for the records that read yields, which may come from several files.
+func AdviseFrom(name string, o dataset.Options, read func(fn func(*dataset.Record) error) error) (*Advice, error) {
 	a := new(advisor)
-	err := dataset.Read(name, in, o, a.add)
+	err := read(a.add)
 	switch {
 	case a.records == 0:
 		return nil, cmp.Or(err, ErrNoRecords)
@@ -75,6 +82,26 @@ func Advise(name string, in io.Reader, o dataset.Options) (*Advice, error) {
 		}
 	}
 	return a.advice(name), err
+}
+
+// AvoidPrefixes numbers the prefix of Key, and Index, until inUse reports that the prefix is free.
+// Equal IDs or record numbers do not show that two files describe the same things.
+func (a *Advice) AvoidPrefixes(inUse func(prefix string) (bool, error)) error {
+	const maxNumbered = 9 // each attempt may scan all keys, so later ones are random
+	subject, rest, _ := strings.Cut(a.Key, ":")
+	suffix := ""
+	for n := 2; n <= 2*maxNumbered; n++ {
+		if used, err := inUse(subject + suffix + ":"); err != nil {
+			return err
+		} else if !used {
+			a.Key, a.Index = subject+suffix+":"+rest, a.Index+suffix
+			return nil
+		}
+		if suffix = "-" + strconv.Itoa(n); n > maxNumbered {
+			suffix = "-" + strings.ToLower(rand.Text()[:6])
+		}
+	}
+	return errors.New("failed to find an unused key prefix")
 }
 
 func (a *advisor) add(r *dataset.Record) error {
@@ -92,7 +119,7 @@ func (a *advisor) add(r *dataset.Record) error {
 		if f, _ := r.Lookup(c.label); f.IsEmpty() {
 			c.unusable++
 		} else if !c.repeats {
-			hash := maphash.String(a.seed, keyText(f))
+			hash := maphash.String(a.seed, f.KeyText())
 			_, c.repeats = c.seen[hash]
 			c.seen[hash] = struct{}{}
 		}
@@ -160,15 +187,20 @@ func (a *advisor) advice(file string) *Advice {
 	return advice
 }
 
-var fileSubject = regexp.MustCompile(`\pL+([_-]\pL+)*`)
+var (
+	extensions = regexp.MustCompile(`(\.(?i:csv|tsv|txt|jsonl?|ndjson|parquet|xlsx|snappy))*(\.[A-Za-z]\w*)?$`)
+	nameBreak  = regexp.MustCompile(`[^\pL\pN\pM_-]+`)
+)
 
-// subjectOf returns a name for the records of a file, such as "products" for Products (2).csv.
+// subjectOf returns a name for the records of a file, such as "sales-2024" for Sales 2024.csv. It
+// keeps all words and numbers, because they distinguish the files of a series.
 func subjectOf(file string) string {
-	name, _, hasExt := strings.Cut(filepath.Base(file), ".")
-	if !hasExt {
-		name = ""
+	name := filepath.Base(file)
+	if filepath.Ext(name) == "" && (strings.Contains(name, " ") || strings.HasPrefix(file, "/dev/")) {
+		name = "" // a description such as "standard input", or a pipe
 	}
-	return cmp.Or(strings.ToLower(fileSubject.FindString(name)), "records")
+	name = nameBreak.ReplaceAllString(extensions.ReplaceAllString(name, ""), "-")
+	return cmp.Or(strings.ToLower(strings.Trim(name, "-")), "records")
 }
 
 var regularPlural = regexp.MustCompile(`..([^aeiusw]|[^ishx]e)s$`)

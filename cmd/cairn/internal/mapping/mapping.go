@@ -32,6 +32,8 @@ type Options struct {
 	As    string   // by default AsHash for tables and AsJSON for documents
 	Types []string // items such as price=number
 	Index string   // the name of the search index to derive, if any
+	// Language is the LANGUAGE of that index. By default, it depends on the script of the text.
+	Language string
 }
 
 // Mapper converts records to keys.

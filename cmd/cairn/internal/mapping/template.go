@@ -78,19 +78,11 @@ func (t *template) expand(dst []byte, r *dataset.Record, number int64) (key []by
 		}
 		f, found := r.Lookup(p.field)
 		if f.Kind == dataset.Array || f.Kind == dataset.Object {
-			return dst, false, fmt.Errorf("--key: %s is %s, not a single value: select one with a path such as #{customer.id} or #{tags.0}",
-				textfile.Quote(p.field), textfile.Quote(f.Text))
+			return dst, false, ValueError(fmt.Sprintf("--key: %s is %s, not a single value: select one with a path such as #{customer.id} or #{tags.0}",
+				textfile.Quote(p.field), textfile.Quote(f.Text)))
 		}
 		p.found, complete = p.found || found, complete && !f.IsEmpty()
-		dst = append(append(dst, keyText(f)...), p.text...)
+		dst = append(append(dst, f.KeyText()...), p.text...)
 	}
 	return dst, complete, nil
-}
-
-// keyText returns a value as part of a key. Spaces around a cell are invisible in a spreadsheet.
-func keyText(f dataset.Field) string {
-	if f.Kind == dataset.Cell {
-		return strings.TrimSpace(f.Text)
-	}
-	return f.Text
 }

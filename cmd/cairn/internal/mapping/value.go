@@ -2,7 +2,6 @@ package mapping
 
 import (
 	"cmp"
-	"encoding/base64"
 	"encoding/binary"
 	"fmt"
 	"math"
@@ -59,8 +58,14 @@ func (c *column) apply(f dataset.Field) (_ dataset.Field, err error) {
 	return result, err
 }
 
+// ValueError reports a value that does not fit its type or the key's template. Examine and Map
+// return it for the same records, and can both continue with the next one.
+type ValueError string
+
+func (e ValueError) Error() string { return string(e) }
+
 func (c *column) mismatch(f dataset.Field, expected string) error {
-	return fmt.Errorf("%s in the column %s is not %s", textfile.Quote(f.Text), textfile.Quote(c.label), expected)
+	return ValueError(fmt.Sprintf("%s in the column %s is not %s", textfile.Quote(f.Text), textfile.Quote(c.label), expected))
 }
 
 // parseVector returns the array in the text of f, or a value that does not exist.
@@ -186,13 +191,5 @@ func (c *column) appendChild(dst []byte, f dataset.Field, isElement bool) (_ []b
 	if !isElement {
 		dst = append(json.AppendQuoted(dst, []byte(f.Name)), ':')
 	}
-	switch f.Kind {
-	case dataset.Null:
-		return append(dst, "null"...), nil
-	case dataset.Cell, dataset.String:
-		return json.AppendQuoted(dst, []byte(f.Text)), nil
-	case dataset.Binary:
-		return append(base64.StdEncoding.AppendEncode(append(dst, '"'), []byte(f.Text)), '"'), nil
-	}
-	return append(dst, f.Text...), nil
+	return f.AppendJSON(dst), nil
 }
