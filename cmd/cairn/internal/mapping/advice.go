@@ -2,15 +2,16 @@ package mapping
 
 import (
 	"cmp"
-	"crypto/rand"
 	"errors"
+	"fmt"
 	"hash/maphash"
 	"io"
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
+
+	"github.com/zeebo/xxh3"
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/dataset"
 )
@@ -31,6 +32,8 @@ type Advice struct {
 	// Records is set if the file is one object around an array of records. The other fields then
 	// describe those records.
 	Records string `json:"records,omitempty"`
+	// Digest is a short, stable hash of the sampled values. It distinguishes files of the same name.
+	Digest string `json:"-"`
 }
 
 // Column describes a column of a table, or a path in documents.
@@ -54,6 +57,7 @@ type advisor struct {
 	first          dataset.Record
 	candidates     []*candidate
 	seed           maphash.Seed
+	digest         uint64
 	records, bytes int
 }
 
@@ -84,26 +88,6 @@ func AdviseFrom(name string, o dataset.Options, read func(fn func(*dataset.Recor
 	return a.advice(name), err
 }
 
-// AvoidPrefixes numbers the prefix of Key, and Index, until inUse reports that the prefix is free.
-// Equal IDs or record numbers do not show that two files describe the same things.
-func (a *Advice) AvoidPrefixes(inUse func(prefix string) (bool, error)) error {
-	const maxNumbered = 9 // each attempt may scan all keys, so later ones are random
-	subject, rest, _ := strings.Cut(a.Key, ":")
-	suffix := ""
-	for n := 2; n <= 2*maxNumbered; n++ {
-		if used, err := inUse(subject + suffix + ":"); err != nil {
-			return err
-		} else if !used {
-			a.Key, a.Index = subject+suffix+":"+rest, a.Index+suffix
-			return nil
-		}
-		if suffix = "-" + strconv.Itoa(n); n > maxNumbered {
-			suffix = "-" + strings.ToLower(rand.Text()[:6])
-		}
-	}
-	return errors.New("failed to find an unused key prefix")
-}
-
 func (a *advisor) add(r *dataset.Record) error {
 	if r.NotData != "" {
 		return nil
@@ -126,6 +110,7 @@ func (a *advisor) add(r *dataset.Record) error {
 	}
 	for _, f := range r.Fields {
 		a.bytes += len(f.Text)
+		a.digest = xxh3.HashStringSeed(f.Text, a.digest)
 	}
 	if a.records == AdviceRecords || a.bytes > AdviceBytes {
 		return errEnough
@@ -181,6 +166,7 @@ func (a *advisor) advice(file string) *Advice {
 	}
 	plural := subjectOf(file)
 	advice := &Advice{Key: singular(plural) + ":#{" + field + "}", As: defaultAs(&a.first), Index: plural}
+	advice.Digest = fmt.Sprintf("%06x", a.digest>>40)
 	for _, c := range a.profile.visible() {
 		advice.Columns = append(advice.Columns, Column{c.label, string(c.infer()), strings.ToValidUTF8(c.first, "")})
 	}

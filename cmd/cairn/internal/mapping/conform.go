@@ -53,13 +53,3 @@ func (m *Mapper) conform(field *indexedField, f dataset.Field, at dataset.Positi
 	}
 	return f
 }
-
-// Exclusion explains why an index rejects a key.
-type Exclusion struct {
-	Index string
-	Cause string // names the column and a remedy, but not the value, so that causes can be counted
-	Value string // in quotes
-}
-
-// Exclusions returns an item for each index that rejects the key from the last call of Map.
-func (m *Mapper) Exclusions() []Exclusion { return nil }
