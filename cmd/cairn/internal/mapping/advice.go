@@ -168,7 +168,7 @@ func (a *advisor) advice(file string) *Advice {
 	advice := &Advice{Key: singular(plural) + ":#{" + field + "}", As: defaultAs(&a.first), Index: plural}
 	advice.Digest = fmt.Sprintf("%06x", a.digest>>40)
 	for _, c := range a.profile.visible() {
-		advice.Columns = append(advice.Columns, Column{c.label, string(c.infer()), strings.ToValidUTF8(c.first, "")})
+		advice.Columns = append(advice.Columns, Column{c.label, string(c.infer(advice.As)), strings.ToValidUTF8(c.first, "")})
 	}
 	return advice
 }

@@ -1,7 +1,6 @@
 package mapping
 
 import (
-	"cmp"
 	"fmt"
 	"regexp"
 	"slices"
@@ -22,6 +21,8 @@ const (
 	typeTag     valueType = "tag"
 	typeNumber  valueType = "number"
 	typeBoolean valueType = "boolean"
+	typeDate    valueType = "date"
+	typeGeo     valueType = "geo"
 	typeJSON    valueType = "json"
 	typeVector  valueType = "vector"
 	typeSkip    valueType = "skip"
@@ -33,14 +34,37 @@ const (
 )
 
 // Types lists the types that Options.Types accepts.
-var Types = []string{"text", "tag", "number", "decimal-point", "decimal-comma", "boolean", "json", "vector", "skip"}
+var Types = []string{
+	"text", "tag", "number", "decimal-point", "decimal-comma", "boolean", "date", "date-dmy", "date-mdy", "geo", "geo-latlon", "json", "vector", "skip",
+}
 
-var typeSynonyms = map[valueType]valueType{
-	"string": typeText, "bool": typeBoolean, "numeric": typeNumber, "decimal-point": typeNumber, "decimal-comma": typeNumber,
+// notation is a type, and the way in which a file writes its values if that is known.
+type notation struct {
+	typ      valueType
+	mark     byte // the decimal mark
+	order    dateOrder
+	latFirst bool
+}
+
+// notations has the names in Options.Types that are not a valueType.
+var notations = map[string]notation{
+	"string":        {typ: typeText},
+	"bool":          {typ: typeBoolean},
+	"numeric":       {typ: typeNumber},
+	"decimal-point": {typ: typeNumber, mark: '.'},
+	"decimal-comma": {typ: typeNumber, mark: ','},
+	"date-dmy":      {typ: typeDate, order: dayFirst},
+	"date-mdy":      {typ: typeDate, order: monthFirst},
+	"geo-latlon":    {typ: typeGeo, latFirst: true},
 }
 
 // kindSet is a set of dataset.Kind.
 type kindSet uint8
+
+const (
+	texts      kindSet = 1<<dataset.Cell | 1<<dataset.String
+	containers kindSet = 1<<dataset.Array | 1<<dataset.Object
+)
 
 func (s kindSet) has(k dataset.Kind) bool { return s&(1<<k) != 0 }
 func (s kindSet) is(k dataset.Kind) bool  { return s == 1<<k }
@@ -68,31 +92,34 @@ type column struct {
 	name     string
 	label    string // the path as a user writes it, such as customer.id
 
-	typ       valueType
-	explicit  bool // the user has chosen the type
-	mark      byte // the decimal mark of an explicit number
-	converted bool // values are converted to typ
-	rewritten bool // this column, or one below it, is converted
+	notation
+	explicit  bool       // the user has chosen the type
+	added     bool       // it is a pointColumn
+	converted bool       // values are converted to typ
+	rewritten bool       // this column, or one below it, is converted
+	bindings  []*binding // of the indexes that cover all keys
 
-	kinds         kindSet
+	kinds         kindSet // of the values that are not empty
 	values, empty int64
 	first         string
-	inexact       example // the first value that would change as a double
-	rounded       example // the first number that a document cannot store exactly
-	missing       example // the first placeholder for a missing number
-	marks         decimalMarks
+	inexact       example  // the first text that is not exactly a double
+	large         example  // the first integer that an index cannot distinguish from its neighbors
+	rounded       example  // the first number that a document cannot store exactly
+	missing       example  // the first placeholder for a missing value
+	pair          example  // the first location whose coordinates are in an assumed order
 	numeric       int64    // the values that --type could convert to numbers
 	codes         int64    // the values that are not words
 	distinct      []string // up to maxCategories values
-	commas        bool     // one of the first values has a comma
 	varied        bool     // there are more values, or long ones
-	dimension     int      // the length of all vectors, or -1 if some value is not such a vector
+	marks         decimalMarks
+	dates         dateEvidence
+	text          textEvidence
+	vectors       vectorEvidence
 }
 
 const (
 	maxCategories  = 50 // the distinct values of a column that is indexed as tags
 	maxCategoryLen = 32 // bytes
-	minDimension   = 16 // a shorter array is a vector only if its name suggests that
 )
 
 // convert makes Map convert the column's values.
@@ -118,56 +145,54 @@ func (c *column) observe(f dataset.Field, r *dataset.Record) (_ dataset.Field, e
 			return f, err
 		}
 	}
-	if f.Kind != dataset.Null {
-		c.kinds |= 1 << f.Kind
-	}
 	if f.IsEmpty() {
 		if f.Kind != dataset.Null {
 			c.empty++
 		}
 		return f, nil
 	}
+	c.kinds |= 1 << f.Kind
 	if c.values++; c.values == 1 {
 		c.first = strings.Clone(human.Shorten(f.Text, 60))
 	}
 	switch f.Kind {
 	case dataset.Number:
-		if isRounded(f.Text) {
+		if c.numeric++; isRounded(f.Text) {
 			c.rounded.offer(f.Text, r.Position)
-		}
-		if n, rest := skipDigits(f.Text); n > maxDigits && rest == "" {
-			c.inexact.offer(f.Text, r.Position)
 		}
 	case dataset.Cell, dataset.String:
 		c.observeCell(f.Text, r)
 		c.observeText(f.Text)
 	}
-	if c.dimension >= 0 {
-		n := dimensionOf(f)
-		if n != cmp.Or(c.dimension, n) && c.typ == typeVector {
-			return f, c.mismatch(f, fmt.Sprintf("a vector of %d numbers, as in the earlier records", c.dimension))
-		}
-		if c.dimension = cmp.Or(c.dimension, n); c.dimension != n {
-			c.dimension = -1
-		}
+	if c.large.text == "" && isLargeInteger(f.Text) {
+		c.large.offer(f.Text, r.Position)
 	}
+	c.vectors.observe(f)
 	return f, nil
 }
 
-// check is like apply, but works before the decimal mark is known.
+// check is like apply, but works before the decimal mark or the order of a date is known.
 func (c *column) check(f dataset.Field, r *dataset.Record) (dataset.Field, error) {
+	number, ok := "", false
 	switch {
-	case c.typ != typeNumber || f.Kind == dataset.Number:
-	case isMissing(f.Text):
+	case c.isPlaceholder(f):
 		c.missing.offer(f.Text, r.Position)
-	case c.mark == 0:
-		text, ok := c.marks.observe(f.Text, r)
-		if !ok {
-			return f, c.mismatch(f, "a number")
-		}
-		return dataset.Field{Kind: dataset.Number, Text: text}, nil
+	case c.typ == typeNumber && c.mark == 0 && f.Kind != dataset.Number:
+		number, ok = c.marks.observe(f.Text, r)
+	case c.typ == typeDate && c.order == 0:
+		number, ok = c.dates.read(f.Text, true, r.Position)
+	case c.typ == typeGeo && !c.latFirst && !c.added && c.values == 0 && coordinatePair.MatchString(strings.TrimSpace(f.Text)):
+		c.pair.offer(f.Text, r.Position)
+	}
+	if ok {
+		return dataset.Field{Kind: dataset.Number, Text: number}, nil
 	}
 	return c.apply(f)
+}
+
+// isPlaceholder reports whether a value such as "n/a" counts as empty in the column's type.
+func (c *column) isPlaceholder(f dataset.Field) bool {
+	return (c.typ == typeNumber || c.typ == typeDate || c.typ == typeGeo) && f.Kind != dataset.Number && isMissing(f.Text)
 }
 
 func (c *column) observeCell(text string, r *dataset.Record) {
@@ -184,8 +209,7 @@ func (c *column) observeCell(text string, r *dataset.Record) {
 }
 
 func (c *column) observeText(text string) {
-	c.commas = c.commas || c.values <= SampleRecords && strings.Contains(text, ",")
-	if c.values <= SampleRecords && (timestamp.MatchString(text) || !strings.Contains(text, " ") && strings.ContainsAny(text, "0123456789@/")) {
+	if c.values <= SampleRecords && isCode(text) {
 		c.codes++
 	}
 	if !c.varied && !slices.Contains(c.distinct, text) {
@@ -193,6 +217,12 @@ func (c *column) observeText(text string) {
 			c.distinct = append(c.distinct, strings.Clone(text))
 		}
 	}
+}
+
+// isCode reports whether a value is searched for as a whole, like an ID, an address or a time.
+func isCode(value string) bool {
+	return timestamp.MatchString(value) ||
+		!strings.ContainsAny(value, ` ["`) && strings.ContainsAny(value, "0123456789@/") && !hasCJKWord(value)
 }
 
 var (
@@ -215,14 +245,14 @@ func (c *column) words() string {
 }
 
 // infer returns the type that suits all values and loses nothing.
-func (c *column) infer() valueType {
+func (c *column) infer(as string) valueType {
 	name := c.words()
 	switch {
 	case c.values == 0:
 		return typeEmpty
-	case (c.dimension >= minDimension || c.dimension > 1 && vectorName.MatchString(name)) && !c.inArray() && !c.kinds.has(dataset.String):
+	case c.vectors.isVector(as) && !c.inArray() && !c.kinds.has(dataset.String):
 		return typeVector
-	case c.kinds.is(dataset.Number):
+	case c.kinds.is(dataset.Number), c.kinds == 1<<dataset.Number|1<<dataset.Cell && c.obstacle().text == "":
 		return typeNumber
 	case c.kinds.is(dataset.Bool):
 		return typeBoolean
@@ -230,13 +260,13 @@ func (c *column) infer() valueType {
 		return typeBinary
 	case c.kinds.is(dataset.Array), c.kinds.is(dataset.Object):
 		return typeJSON
-	case c.kinds&^(1<<dataset.Cell|1<<dataset.String) != 0:
+	case c.kinds&^texts != 0:
 		return typeMixed
 	case codeName.MatchString(name):
 		return typeTag
 	case c.kinds.is(dataset.Cell) && c.obstacle().text == "":
 		return typeNumber
-	case proseName.MatchString(name):
+	case proseName.MatchString(name), c.vectors.dimension > 0:
 		return typeText
 	case idName.MatchString(name), c.isMost(c.codes), c.hasOnlyBooleans(), c.isCategory():
 		return typeTag
@@ -263,30 +293,4 @@ func (c *column) obstacle() example {
 		return c.marks.ambiguous
 	}
 	return c.inexact
-}
-
-// remark explains a result that may surprise the user, or returns "".
-func (c *column) remark(as string, indexed bool) string {
-	name := textfile.Quote(c.label)
-	switch {
-	case c.rounded.text != "" && as == AsJSON:
-		return fmt.Sprintf("%s has numbers that a document rounds, such as %s; --type %s keeps all digits", name, c.rounded, c.flag(typeText))
-	case c.missing.text != "":
-		return fmt.Sprintf("%s has placeholders that are read as empty, such as %s", name, c.missing)
-	case c.explicit:
-	case as == AsHash && c.converted && c.typ == typeVector:
-		return fmt.Sprintf("%s is stored as binary FLOAT32 vectors, as the index requires; --type %s prevents that", name, c.flag(typeJSON))
-	case as == AsHash && c.converted && c.empty > 0:
-		return fmt.Sprintf("the empty cells of %s are not stored, because they would exclude their keys from the index", name)
-	case indexed && c.typ == typeNumber && c.inexact.text != "":
-		return fmt.Sprintf("the index rounds numbers of %s such as %s; --type %s keeps them distinct", name, c.inexact, c.flag(typeTag))
-	case indexed && c.typ == typeJSON && vectorName.MatchString(c.words()) && !c.isElement():
-		return fmt.Sprintf("%s is not indexed as a vector; --type %s shows the cause", name, c.flag(typeVector))
-	case !c.isMost(c.numeric), codeName.MatchString(c.words()), idName.MatchString(c.words()):
-	case indexed && c.kinds.is(dataset.String):
-		return fmt.Sprintf("%s has numbers in strings; for range queries, pass --type %s", name, c.flag(typeNumber))
-	case c.kinds.is(dataset.Cell) && c.obstacle().text != "":
-		return fmt.Sprintf("%s stays text because of %s; --type %s converts it", name, c.obstacle(), c.flag(typeNumber))
-	}
-	return ""
 }

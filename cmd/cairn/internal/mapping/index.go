@@ -9,82 +9,132 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/cairndb/cairn/cmd/cairn/internal/human"
-	"github.com/cairndb/cairn/engine/json"
+	"github.com/cairndb/cairn/cmd/cairn/internal/dataset"
+	"github.com/cairndb/cairn/engine/search/schema"
+	"github.com/cairndb/cairn/engine/search/text"
 )
 
-// maxIndexed is the number of columns that an index includes without being named in --type.
-const maxIndexed = 100
+// maxLabelValue is the length in bytes above which text is unlikely to be searched for as a whole.
+const maxLabelValue = 64
 
-// fieldOptions are the words that FT.CREATE would read as an option of the previous field.
-var fieldOptions = []string{
-	"WEIGHT", "NOSTEM", "PHONETIC", "SEPARATOR", "CASESENSITIVE", "INDEXEMPTY", "WITHSUFFIXTRIE", "INDEXMISSING", "SORTABLE", "UNF", "NOINDEX",
-}
-
-// deriveIndex builds the FT.CREATE command. An invalid value excludes its key from an index, so a
-// column is included only if all of its values are valid, or are converted.
-func (m *Mapper) deriveIndex() error {
-	var words [][2]string // categories are also indexed as text, which a query without fields searches
-	var omitted []string
-	s, included := fieldList{aliases: map[string]bool{}}, 0
-	for _, c := range m.profile.columns {
-		if !m.isIndexable(c) {
-			continue
-		}
-		definition := c.definition()
-		if definition == nil || included >= maxIndexed && !c.explicit {
-			omitted = append(omitted, fmt.Sprintf("%s (%s)", human.Word(c.label), c.typ))
-			continue
-		}
-		if c.typ == typeVector || c.typ == typeNumber && c.empty > 0 {
-			c.convert()
-		}
-		identifier := c.name
-		if m.as == AsJSON {
-			identifier = c.path()
-		} else if c.typ == typeTag && !c.explicit && c.commas && !listName.MatchString(c.words()) {
-			definition = append(definition, "SEPARATOR", "|")
-		}
-		included++
-		s.add(identifier, c.label, definition...)
-		if c.typ == typeTag && !c.explicit && c.isCategory() && !c.isMost(c.codes) && !c.hasOnlyBooleans() {
-			words = append(words, [2]string{identifier, c.label + "_text"})
-		}
+// deriveIndex builds the FT.CREATE command.
+func (m *Mapper) deriveIndex() (*searchIndex, error) {
+	fields := m.deriveFields()
+	if len(fields) == 0 {
+		return nil, errors.New("--index: no column can be indexed; choose types with --type, or pass --as json for nested values")
 	}
-	for _, w := range words {
-		s.add(w[0], w[1], "TEXT")
-	}
-	if included == 0 {
-		return errors.New("--index: no column can be indexed; choose types with --type, or pass --as json for nested values")
-	}
-	if len(omitted) > 0 {
-		m.note("the index omits %s; --type includes a column", human.Shorten(strings.Join(omitted, ", "), 500))
-	}
-	m.create = []string{"FT.CREATE", m.index, "ON", strings.ToUpper(m.as)}
+	create := []string{"FT.CREATE", m.index, "ON", strings.ToUpper(m.as)}
 	if m.template.prefix == "" {
 		m.note("the index also covers the other keys of this type, because --key does not start with fixed text")
 	} else {
-		m.create = append(m.create, "PREFIX", "1", m.template.prefix)
+		create = append(create, "PREFIX", "1", m.template.prefix)
 	}
-	m.create = append(append(m.create, "SCHEMA"), slices.Concat(s.fields...)...)
-	return nil
+	if language := m.chooseLanguage(); language != "" {
+		create = append(create, "LANGUAGE", language)
+	}
+	// In a table, a stop word can be a whole value, such as the state OR or the name Will.
+	create = slices.Concat(create, []string{"STOPWORDS", "0", "SCHEMA"}, slices.Concat(fields...))
+	s, err := schema.Parse(create[2:])
+	if err != nil {
+		return nil, fmt.Errorf("--index: %w", err)
+	}
+	m.create = create
+	return &searchIndex{Schema: s, name: m.index, derived: true}, nil
+}
+
+// chooseLanguage returns the LANGUAGE of the index, or "" for the default.
+func (m *Mapper) chooseLanguage() string {
+	language, cause := text.Chinese, example{}
+	for _, c := range m.profile.columns {
+		if !c.explicit || c.typ != typeTag {
+			if cause = cmp.Or(cause, c.text.cjk); c.text.kana {
+				language = "japanese"
+			}
+		}
+	}
+	if m.language != "" || cause.text == "" {
+		return m.language
+	}
+	m.note("the index has the language %s because of %s, so it does not stem words; --language selects another", language, cause)
+	return language
+}
+
+// deriveFields returns the arguments for each field of the schema.
+func (m *Mapper) deriveFields() [][]string {
+	columns := slices.DeleteFunc(slices.Clone(m.profile.columns), func(c *column) bool { return !m.isIndexable(c) })
+	s := fieldList{as: m.as, aliases: map[string]*column{}}
+	for _, c := range slices.Backward(columns) {
+		s.aliases[c.label] = c // a column has the first claim to its own name
+	}
+	var included, omitted []*column
+	for _, c := range columns {
+		fits := c.explicit || len(s.fields) < schema.MaxFields-len(m.profile.overrides)
+		if definitions := c.definitions(m.as); fits && definitions != nil && s.add(c, c.label, definitions[0]) {
+			included = append(included, c)
+		} else {
+			omitted = append(omitted, c)
+		}
+	}
+	for _, c := range included {
+		if definitions := c.definitions(m.as); len(definitions) > 1 && len(s.fields) < schema.MaxFields {
+			s.add(c, c.label+"_"+strings.ToLower(definitions[1][0]), definitions[1])
+		}
+	}
+	if len(omitted) > 0 {
+		m.note("the index omits %s; --type includes a column", listColumns(omitted))
+	}
+	if m.profile.overflow {
+		m.note("the index omits columns whose names exceed %d bytes, and all after the first %d", maxLabelLen, maxColumns)
+	}
+	return s.fields
 }
 
 // fieldList is the schema of an index.
 type fieldList struct {
+	as      string
 	fields  [][]string
-	aliases map[string]bool
+	aliases map[string]*column // the column that may still use a name, or nil once it is in use
 }
 
-func (s *fieldList) add(identifier, label string, definition ...string) {
-	field, at := []string{identifier}, len(s.fields)
-	if alias := uniqueAlias(label, s.aliases); alias != identifier {
-		field = append(field, "AS", alias)
+// FT.CREATE reads these words as options of the previous field. For valueOptions, only Redis does.
+var (
+	flagOptions  = []string{"NOSTEM", "CASESENSITIVE", "INDEXEMPTY", "WITHSUFFIXTRIE", "INDEXMISSING", "SORTABLE", "UNF", "NOINDEX"}
+	valueOptions = []string{"WEIGHT", "PHONETIC", "SEPARATOR"}
+)
+
+// add adds a field, unless both it and an earlier one would have to be the first.
+func (s *fieldList) add(c *column, label string, definition []string) bool {
+	identifier, at := c.name, len(s.fields)
+	if s.as == AsJSON {
+		identifier = c.path()
 	}
-	if slices.Contains(fieldOptions, strings.ToUpper(identifier)) {
+	firstIsFree := at == 0 || !slices.Contains(flagOptions, strings.ToUpper(s.fields[0][0]))
+	switch word := strings.ToUpper(identifier); {
+	case slices.Contains(flagOptions, word) && !firstIsFree:
+		return false
+	case slices.Contains(flagOptions, word), slices.Contains(valueOptions, word) && firstIsFree:
 		at = 0
 	}
+	field := []string{identifier}
+	if alias := s.claimAlias(c, label); alias != identifier {
+		field = append(field, "AS", alias)
+	}
 	s.fields = slices.Insert(s.fields, at, append(field, definition...))
+	return true
+}
+
+var nonWord = regexp.MustCompile(`[^\pL\pN\pM_]+`)
+
+// claimAlias returns an unused name that needs no escapes in a query.
+func (s *fieldList) claimAlias(c *column, label string) string {
+	base := cmp.Or(strings.Join(strings.Fields(nonWord.ReplaceAllString(label, " ")), "_"), "field")
+	for alias, n := base, 2; ; n++ {
+		if owner, known := s.aliases[alias]; !known || owner == c {
+			s.aliases[alias] = nil
+			return alias
+		}
+		alias = base + "_" + strconv.Itoa(n)
+	}
 }
 
 // isIndexable reports whether a column is stored as values that an index can refer to.
@@ -105,46 +155,72 @@ func (m *Mapper) isIndexable(c *column) bool {
 	return true
 }
 
-// definition returns the type of the column's field in an index, or nil if there is none.
-func (c *column) definition() []string {
-	switch {
-	case c.typ == typeText:
-		return []string{"TEXT"}
-	case c.typ == typeTag, c.typ == typeBoolean:
-		return []string{"TAG"}
-	case c.typ == typeNumber:
-		return []string{"NUMERIC"}
-	case c.typ == typeVector && c.dimension > 0:
-		return []string{"VECTOR", "HNSW", "6", "TYPE", "FLOAT32", "DIM", strconv.Itoa(c.dimension), "DISTANCE_METRIC", "COSINE"}
+// definitions returns the type and options of the column's field in an index, or nil if no type
+// accepts its values. A second field follows if the first would miss words or whole values.
+func (c *column) definitions(as string) [][]string {
+	words, tag := []string{"TEXT"}, []string{"TAG"}
+	if separator := c.tags().freeSeparator(); as == AsHash && separator != ',' {
+		tag = append(tag, "SEPARATOR", string(rune(separator)))
+	}
+	if c.typ == typeText && !c.explicit && c.text.onlyCodes() && !proseName.MatchString(c.words()) {
+		words = append(words, "NOSTEM") // the ticker CARS is no plural of CAR
+	}
+	short := c.text.longest <= maxLabelValue
+	switch typ := c.indexedType(as); {
+	case typ == typeMixed && !short, typ == typeText && (c.explicit || !c.text.wordless || !short):
+		return [][]string{words}
+	case typ == typeMixed && proseName.MatchString(c.words()), typ == typeText:
+		return [][]string{words, tag}
+	case typ == typeMixed, c.typ == typeTag && !c.explicit && c.hasWords():
+		return [][]string{tag, words}
+	case typ == typeTag, typ == typeBoolean:
+		return [][]string{tag}
+	case typ == typeNumber, typ == typeDate:
+		return [][]string{{"NUMERIC"}}
+	case typ == typeGeo:
+		return [][]string{{"GEO"}}
+	case typ == typeVector && c.vectors.dimension > 0:
+		return [][]string{{"VECTOR", "HNSW", "6", "TYPE", "FLOAT32", "DIM", strconv.Itoa(c.vectors.dimension), "DISTANCE_METRIC", "COSINE"}}
 	}
 	return nil
 }
 
-var (
-	plainName = regexp.MustCompile(`^[A-Za-z_]\w*$`)
-	nonWord   = regexp.MustCompile(`[^\pL\pN\pM_]+`)
-)
-
-// path returns the JSONPath of the column's values.
-func (c *column) path() string {
-	switch {
-	case c.parent == nil:
-		return "$"
-	case c.isElement():
-		return c.parent.path() + "[*]"
-	case plainName.MatchString(c.name):
-		return c.parent.path() + "." + c.name
+// indexedType returns the type of the column's values as an index reads them from a key.
+func (c *column) indexedType(as string) valueType {
+	kinds := c.kinds
+	if as == AsJSON { // a field reads one value or an array of them
+		if kinds &^= 1 << dataset.Array; c.elements != nil {
+			kinds |= c.elements.kinds
+		}
 	}
-	return c.parent.path() + "[" + string(json.AppendQuoted(nil, []byte(c.name))) + "]"
+	switch {
+	case c.typ == typeVector, c.explicit && c.typ != typeJSON:
+	case c.vectors.fractions && c.vectors.dimension > 0, c.vectors.named && c.typ == typeJSON:
+		return typeSkip // as words, the digits of embeddings would bloat the index
+	case as == AsHash && kinds&containers != 0, c.typ == typeEmpty && (as == AsHash || c.empty > 0):
+		return typeText
+	case kinds&containers != 0:
+		return typeSkip
+	case as == AsHash && c.typ == typeNumber && c.large.text != "":
+		return typeTag
+	case kinds.is(dataset.Number):
+		return typeNumber
+	}
+	return c.typ
 }
 
-// uniqueAlias returns a name that needs no escapes in a query, and adds it to taken.
-func uniqueAlias(label string, taken map[string]bool) string {
-	base := cmp.Or(strings.Join(strings.Fields(nonWord.ReplaceAllString(label, " ")), "_"), "field")
-	alias := base
-	for n := 2; taken[strings.ToLower(alias)]; n++ {
-		alias = base + "_" + strconv.Itoa(n)
+// tags returns the evidence about the values that a TAG field of a hash must not split.
+func (c *column) tags() *textEvidence {
+	switch {
+	case c.elements != nil:
+		return &c.elements.text
+	case c.explicit, listName.MatchString(c.words()): // commas separate the tags of a cell
+		return new(textEvidence)
 	}
-	taken[strings.ToLower(alias)] = true
-	return alias
+	return &c.text
+}
+
+// hasWords reports whether tags have words that a query without a field name should find.
+func (c *column) hasWords() bool {
+	return c.text.hasPhrases() && !c.dates.onlyDates() || c.isCategory() && !c.isMost(c.codes) && !c.hasOnlyBooleans()
 }

@@ -6,6 +6,7 @@
 package mapping
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -14,6 +15,7 @@ import (
 	"github.com/cairndb/cairn/cmd/cairn/internal/dataset"
 	"github.com/cairndb/cairn/cmd/cairn/internal/shell"
 	"github.com/cairndb/cairn/cmd/cairn/internal/textfile"
+	"github.com/cairndb/cairn/engine/search/text"
 )
 
 // The types of keys.
@@ -42,8 +44,11 @@ type Mapper struct {
 	as       string
 	index    string
 	profile  profile
-	indexed  map[string]*indexedField // see Conform
-	inFile   bool                     // the current file has had records
+	language string
+	indexes  []*searchIndex // in the order of their precedence
+	kept     *searchIndex   // the existing index that has the name of Options.Index
+	bound    bindingTree
+	inFile   bool // the current file has had records
 
 	examined, mapped int64
 	create           []string
@@ -53,17 +58,24 @@ type Mapper struct {
 
 // New validates the options.
 func New(o Options) (m *Mapper, err error) {
-	m = &Mapper{as: strings.ToLower(o.As), index: o.Index, indexed: map[string]*indexedField{}}
+	m = &Mapper{as: strings.ToLower(o.As), index: o.Index, language: strings.ToLower(o.Language)}
+	m.profile.forIndex = o.Index != ""
 	switch {
 	case !slices.Contains([]string{"", AsHash, AsJSON, AsString}, m.as):
 		return nil, fmt.Errorf("--as %s: expected hash, json or string", textfile.Quote(o.As))
 	case m.as == AsString && o.Index != "":
 		return nil, errors.New("--index requires --as hash or --as json, because strings cannot be indexed")
+	case o.Language != "" && text.FindLanguage(o.Language) == nil:
+		return nil, fmt.Errorf("--language %s: expected a name such as english, german, chinese or japanese", textfile.Quote(o.Language))
+	case o.Language != "" && o.Index == "":
+		return nil, errors.New("--language requires --index")
 	}
 	if m.template, err = parseTemplate(o.Key); err != nil {
 		return nil, fmt.Errorf("--key %s: %w", textfile.Quote(o.Key), err)
 	}
-	m.profile.overrides, err = parseOverrides(o.Types)
+	for _, item := range o.Types {
+		err = cmp.Or(err, m.profile.addOverride(item))
+	}
 	return m, err
 }
 
@@ -138,20 +150,18 @@ func (m *Mapper) Prepare() error {
 	if path := m.profile.longestArray(); m.examined == 1 && path != "" {
 		m.note("the file is one record; to load the elements of its array, pass --records %s", shell.Quote(path))
 	}
-	if err := m.profile.resolve(); err != nil {
+	if err := m.profile.resolve(m.as); err != nil {
 		return err
 	}
-	if m.index != "" {
-		if err := m.deriveIndex(); err != nil {
-			return err
-		}
+	if err := m.prepareIndexes(); err != nil {
+		return err
 	}
 	for _, c := range m.profile.columns {
-		if c.kinds.has(dataset.Cell) && c.typ == typeNumber && m.as != AsHash {
+		if c.kinds.is(dataset.Cell) && c.typ == typeNumber && m.as != AsHash && len(c.bindings) == 0 {
 			c.convert()
 		}
-		if text := c.remark(m.as, m.index != ""); text != "" && (m.as != AsHash || m.needsTypes()) {
-			m.note("%s", text)
+		if remark := c.remark(m.as, m.create != nil); remark != "" && (m.as != AsHash || m.needsTypes() || c.isAdopted()) {
+			m.note("%s", remark)
 		}
 	}
 	return nil
@@ -178,15 +188,23 @@ func (m *Mapper) Map(r *dataset.Record) (write []string, skipped string, err err
 	if m.buf, complete, err = m.template.expand(m.buf[:0], r, m.mapped); !complete {
 		return nil, "records with an empty key", err
 	}
+	fields, err := m.profile.fieldsOf(r)
+	if err != nil {
+		return nil, "", err
+	}
+	for _, x := range m.indexes {
+		x.covers = x.Covers(m.buf)
+	}
 	key := string(m.buf)
 	if m.as == AsHash {
-		if write, err = m.hash(key, r); len(write) == 2 {
+		if write, err = m.hash(key, fields); len(write) == 2 {
 			return nil, "records without values", nil
 		}
 		return write, "", err
 	}
-	if m.buf, err = appendDocument(m.buf[:0], &m.profile.root, r.Fields); m.as == AsString {
-		return []string{"SET", key, string(m.buf)}, "", err
+	document, err := m.document(fields)
+	if m.as == AsString {
+		return []string{"SET", key, document}, "", err
 	}
-	return []string{"JSON.SET", key, "$", string(m.buf)}, "", err
+	return []string{"JSON.SET", key, "$", document}, "", err
 }

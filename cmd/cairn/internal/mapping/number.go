@@ -69,11 +69,23 @@ func isRounded(text string) bool {
 	return signed != nil && unsigned != nil && !fitsDouble(text)
 }
 
-var placeholders = []string{"-", "–", "na", "n/a", "#n/a", "nan", "null", "none", `\n`}
+// isLargeInteger reports whether text is an integer that shares its double with another.
+func isLargeInteger(text string) bool {
+	const limit = "9007199254740992" // 2^53
+	if len(text) < len(limit) {
+		return false
+	}
+	text = strings.TrimPrefix(text, "-")
+	n, rest := skipDigits(text)
+	return rest == "" && (n > len(limit) || n == len(limit) && text >= limit)
+}
 
-// isMissing reports whether a cell is a common placeholder for a missing number.
+var placeholders = []string{"-", "–", "na", "n/a", "#n/a", "nan", "nat", "null", "none", `\n`}
+
+// isMissing reports whether a cell is a common placeholder for a missing value.
 func isMissing(text string) bool {
-	return slices.Contains(placeholders, strings.ToLower(strings.TrimSpace(text)))
+	text = strings.TrimSpace(text)
+	return len(text) <= len("null") && slices.Contains(placeholders, strings.ToLower(text))
 }
 
 // formatted matches a number with a currency sign and groups of digits, by its decimal mark.

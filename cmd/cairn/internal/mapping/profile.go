@@ -17,7 +17,7 @@ import (
 // stored unchanged, and are not indexed.
 const (
 	maxColumns  = 1 << 14
-	maxLabelLen = 256 // bytes
+	maxLabelLen = 1024 // bytes
 )
 
 // profile is the set of a file's columns. In documents, each path to a value is a column.
@@ -25,47 +25,60 @@ type profile struct {
 	root      column
 	columns   []*column // in the order of their first appearance
 	overrides []override
+	points    []*pointColumn
+	fields    []dataset.Field // the result of fieldsOf
+	pending   []*column       // scratch space of add
 	hasCells  bool
+	forIndex  bool // collect the evidence that only an index needs
+	overflow  bool // a column exceeds the limits
 }
 
 // override is an item of --type.
 type override struct {
 	label string
-	typ   valueType
-	mark  byte // the decimal mark, if it is stated
-	used  bool
+	notation
+	used bool
 }
 
-func parseOverrides(items []string) (all []override, err error) {
-	for _, item := range items {
-		at := strings.LastIndexByte(item, '=')
-		o := override{label: strings.TrimSpace(item[:max(at, 0)]), typ: valueType(strings.ToLower(strings.TrimSpace(item[at+1:])))}
-		o.mark = map[valueType]byte{"decimal-point": '.', "decimal-comma": ','}[o.typ]
-		o.typ = cmp.Or(typeSynonyms[o.typ], o.typ)
-		if o.label == "" || !slices.Contains(Types, string(o.typ)) {
-			return nil, fmt.Errorf("--type %s: expected COLUMN=TYPE, with one of the types %s", textfile.Quote(item), strings.Join(Types, ", "))
-		}
-		if slices.ContainsFunc(all, func(other override) bool { return other.label == o.label }) {
-			return nil, fmt.Errorf("--type names %s twice", textfile.Quote(o.label))
-		}
-		all = append(all, o)
+// addOverride adds an item of --type.
+func (p *profile) addOverride(item string) error {
+	at := strings.LastIndexByte(item, '=')
+	parts := strings.Split(strings.TrimSpace(item[at+1:]), ":")
+	name, sources := strings.ToLower(parts[0]), parts[1:]
+	o := override{label: strings.TrimSpace(item[:max(at, 0)]), notation: cmp.Or(notations[name], notation{typ: valueType(name)})}
+	switch {
+	case o.label == "" || !slices.Contains(Types, string(o.typ)):
+		return fmt.Errorf("--type %s: expected COLUMN=TYPE, with one of the types %s", textfile.Quote(item), strings.Join(Types, ", "))
+	case slices.ContainsFunc(p.overrides, func(other override) bool { return other.label == o.label }):
+		return fmt.Errorf("--type names %s twice", textfile.Quote(o.label))
+	case name == "geo" && len(sources) == 2:
+		p.points = append(p.points, &pointColumn{name: o.label, sources: [2]string(sources)})
+	case len(sources) > 0:
+		return fmt.Errorf("--type %s: expected COLUMN=TYPE, or NAME=geo:LON:LAT with the names of two columns", textfile.Quote(item))
 	}
-	return all, nil
+	p.overrides = append(p.overrides, o)
+	return nil
 }
 
 // member returns the column for a member of an object, or nil if it would exceed the limits.
 func (p *profile) member(parent *column, name string) *column {
-	if c := parent.members[name]; c != nil || len(p.columns) >= maxColumns || len(parent.label)+len(name) > maxLabelLen {
+	if c := parent.members[name]; c != nil {
 		return c
+	}
+	if len(p.columns) >= maxColumns || len(parent.label)+len(name) > maxLabelLen {
+		p.overflow = true
+		return nil
 	}
 	name = strings.Clone(name)
 	c := &column{parent: parent, name: name, label: name}
 	if parent != &p.root {
 		c.label = parent.label + "." + name
 	}
+	c.vectors.named = vectorName.MatchString(c.words()) && !strings.HasSuffix(c.words(), " ids")
 	for i := range p.overrides {
 		if o := &p.overrides[i]; o.label == c.label {
-			c.typ, c.mark, c.explicit, o.used = o.typ, o.mark, true, true
+			c.notation, c.explicit, o.used = o.notation, true, true
+			c.added = slices.ContainsFunc(p.points, func(point *pointColumn) bool { return point.name == c.label })
 			c.convert()
 		}
 	}
@@ -104,12 +117,26 @@ func (p *profile) addNames(r *dataset.Record) {
 
 // add adds the values of a record. It fails if one of them contradicts an override.
 func (p *profile) add(r *dataset.Record) error {
-	for _, f := range r.Fields {
-		if err := p.addValue(p.member(&p.root, f.Name), f, r); err != nil {
-			return err
-		}
+	fields, err := p.fieldsOf(r)
+	if err != nil {
+		return err
 	}
-	return nil
+	// Columns with an override come first, so that a rejected record is no evidence for the others.
+	p.pending = p.pending[:0]
+	for _, f := range fields {
+		c := p.member(&p.root, f.Name)
+		if len(p.overrides) == 0 || c != nil && c.rewritten {
+			if failed := p.addValue(c, f, r); err == nil {
+				err = failed
+			}
+			c = nil
+		}
+		p.pending = append(p.pending, c)
+	}
+	for i := 0; i < len(fields) && err == nil; i++ {
+		err = p.addValue(p.pending[i], fields[i], r)
+	}
+	return err
 }
 
 func (p *profile) addValue(c *column, f dataset.Field, r *dataset.Record) error {
@@ -117,7 +144,11 @@ func (p *profile) addValue(c *column, f dataset.Field, r *dataset.Record) error 
 		return nil
 	}
 	f, err := c.observe(f, r)
-	if err != nil || f.Kind != dataset.Object && f.Kind != dataset.Array || c.typ == typeVector {
+	if p.forIndex && err == nil && texts.has(f.Kind) && !f.IsEmpty() {
+		c.text.observe(f.Text, r.Position)
+		c.dates.observe(f.Text, r.Position)
+	}
+	if err != nil || !containers.has(f.Kind) || c.typ == typeVector {
 		return err
 	}
 	return p.addChildren(c, f, r)
@@ -138,17 +169,26 @@ func (p *profile) addChildren(c *column, f dataset.Field, r *dataset.Record) (er
 }
 
 // resolve chooses the type of each column.
-func (p *profile) resolve() error {
+func (p *profile) resolve(as string) (err error) {
+	for _, point := range p.points {
+		if i := slices.Index(point.found[:], false); i >= 0 {
+			return p.unknown("--type", point.sources[i])
+		}
+	}
 	for _, o := range p.overrides {
 		if !o.used {
 			return p.unknown("--type", o.label)
 		}
 	}
 	for _, c := range p.columns {
-		if !c.explicit {
-			c.typ = c.infer()
-		} else if c.typ == typeNumber && c.mark == 0 {
-			var err error
+		switch {
+		case !c.explicit:
+			c.typ = c.infer(as)
+		case c.typ == typeDate && c.order == 0:
+			if c.order, err = c.dates.resolve(); err != nil {
+				return fmt.Errorf("%w: pass --type with %s or %s", err, c.flag("date-dmy"), c.flag("date-mdy"))
+			}
+		case c.typ == typeNumber && c.mark == 0:
 			if c.mark, err = c.marks.resolve(); err != nil {
 				return fmt.Errorf("%w: pass --type with %s or %s", err, c.flag("decimal-point"), c.flag("decimal-comma"))
 			}
@@ -159,7 +199,7 @@ func (p *profile) resolve() error {
 
 // visible returns the columns that a user can refer to in a key.
 func (p *profile) visible() []*column {
-	return slices.DeleteFunc(slices.Clone(p.columns), func(c *column) bool { return c.members != nil || c.inArray() })
+	return slices.DeleteFunc(slices.Clone(p.columns), func(c *column) bool { return c.members != nil || c.inArray() || c.added })
 }
 
 // longestArray returns the label of the array that has the most objects, or "".

@@ -2,19 +2,15 @@ package mapping
 
 import (
 	"cmp"
-	"encoding/binary"
 	"fmt"
-	"math"
 	"strings"
 	"unicode/utf8"
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/dataset"
 	"github.com/cairndb/cairn/cmd/cairn/internal/textfile"
-	"github.com/cairndb/cairn/engine/json"
+	"github.com/cairndb/cairn/engine/search/schema"
+	"github.com/cairndb/cairn/engine/search/vector"
 )
-
-// maxDimension is the largest vector that a search index accepts.
-const maxDimension = 32768
 
 var booleans = map[string]string{
 	"true": "true", "yes": "true", "t": "true", "y": "true", "1": "true",
@@ -23,7 +19,7 @@ var booleans = map[string]string{
 
 // apply converts a value to the column's type.
 func (c *column) apply(f dataset.Field) (_ dataset.Field, err error) {
-	result := dataset.Field{Name: f.Name}
+	result, ok := dataset.Field{Name: f.Name}, false
 	isText := f.Kind == dataset.Cell || f.Kind == dataset.String || f.Kind == dataset.Binary
 	switch {
 	case f.Kind == dataset.Null, c.typ == typeSkip:
@@ -34,11 +30,20 @@ func (c *column) apply(f dataset.Field) (_ dataset.Field, err error) {
 		if !utf8.ValidString(f.Text) {
 			err = c.mismatch(f, "UTF-8 text")
 		}
-	case f.IsEmpty():
+	case f.IsEmpty(), c.explicit && c.isPlaceholder(f):
+	case c.typ == typeDate:
+		result.Kind = dataset.Number
+		if result.Text, ok = parseDate(f.Text, c.order, true); !ok {
+			err = c.mismatch(f, "a date such as 2030-01-31 or 2030-01-31T09:30:00+01:00")
+		}
+	case c.typ == typeGeo:
+		result.Kind = dataset.String
+		if result.Text, ok = parsePoint(f, c.latFirst); !ok {
+			err = c.mismatch(f, "a location with a latitude within ±85.05 (geo reads the longitude first, and geo-latlon the latitude)")
+		}
 	case c.typ == typeNumber && f.Kind != dataset.Number:
-		if text, ok := parseNumber(f.Text, cmp.Or(c.mark, '.')); ok {
-			result.Kind, result.Text = dataset.Number, text
-		} else if !isMissing(f.Text) {
+		result.Kind = dataset.Number
+		if result.Text, ok = parseNumber(f.Text, cmp.Or(c.mark, '.')); !ok {
 			err = c.mismatch(f, "a number")
 		}
 	case c.typ == typeBoolean:
@@ -46,8 +51,8 @@ func (c *column) apply(f dataset.Field) (_ dataset.Field, err error) {
 		if result.Text = booleans[strings.ToLower(strings.TrimSpace(f.Text))]; result.Text == "" {
 			err = c.mismatch(f, "true or false")
 		}
-	case c.typ == typeVector && dimensionOf(f) < 0:
-		err = c.mismatch(f, fmt.Sprintf("an array of 1 to %d numbers that fit FLOAT32", maxDimension))
+	case c.typ == typeVector:
+		return c.applyVector(f)
 	case isText:
 		if result, err = f.ParseJSON(); err != nil {
 			err = c.mismatch(f, "JSON ("+err.Error()+")")
@@ -68,56 +73,38 @@ func (c *column) mismatch(f dataset.Field, expected string) error {
 	return ValueError(fmt.Sprintf("%s in the column %s is not %s", textfile.Quote(f.Text), textfile.Quote(c.label), expected))
 }
 
-// parseVector returns the array in the text of f, or a value that does not exist.
-func parseVector(f dataset.Field) json.Value {
-	if !strings.HasPrefix(strings.TrimSpace(f.Text), "[") {
-		return json.Value{}
+func (c *column) applyVector(f dataset.Field) (dataset.Field, error) {
+	switch _, n := parseVector(f); {
+	case n < 0:
+		return f, c.mismatch(f, fmt.Sprintf("an array of 1 to %d numbers that fit FLOAT32", vector.MaxDim))
+	case n != cmp.Or(c.vectors.dimension, n):
+		return f, c.mismatch(f, fmt.Sprintf("a vector of %d numbers, as in the earlier records", c.vectors.dimension))
+	case f.Kind == dataset.Array:
+		return f, nil
 	}
-	v, _ := json.Parse([]byte(f.Text))
-	return v
-}
-
-// dimensionOf returns the length of a vector, or -1 if f is not one.
-func dimensionOf(f dataset.Field) int {
-	v := parseVector(f)
-	if !v.Exists() || v.Len() == 0 || v.Len() > maxDimension {
-		return -1
-	}
-	for c := v.Cursor(0); c.Next(); {
-		if !c.Value.Kind().IsNumber() || math.Abs(c.Value.Float()) > math.MaxFloat32 {
-			return -1
-		}
-	}
-	return v.Len()
-}
-
-// appendVector appends a valid vector in the form that an index of hashes reads.
-func appendVector(dst []byte, f dataset.Field) []byte {
-	for c := parseVector(f).Cursor(0); c.Next(); {
-		dst = binary.LittleEndian.AppendUint32(dst, math.Float32bits(float32(c.Value.Float())))
-	}
-	return dst
+	return f.ParseJSON()
 }
 
 // hash returns the HSET for a record. Arrays and objects become JSON text, and nulls are omitted.
-func (m *Mapper) hash(key string, r *dataset.Record) (write []string, err error) {
-	write = append(make([]string, 0, 2+2*len(r.Fields)), "HSET", key)
-	for _, f := range r.Fields {
-		if c := m.profile.root.rewrittenChild(f.Name, false); c != nil {
+func (m *Mapper) hash(key string, fields []dataset.Field) (write []string, err error) {
+	write = append(make([]string, 0, 2+2*len(fields)), "HSET", key)
+	for _, f := range fields {
+		c := m.profile.root.rewrittenChild(f.Name, false)
+		if c != nil {
 			if f, err = c.rewrite(f); err != nil {
 				return nil, err
 			}
-			switch {
-			case f.Kind != dataset.Array:
-			case c.typ == typeVector:
-				m.buf = appendVector(m.buf[:0], f)
-				f.Kind, f.Text = dataset.Binary, string(m.buf)
-			case c.typ == typeTag:
-				f.Text = joinTags(f)
-			}
 		}
-		if field := m.indexed[f.Name]; field != nil {
-			f = m.conform(field, f, r.Position)
+		if t := m.bound.members[f.Name]; t != nil {
+			f = m.conform(t, f)
+		}
+		switch {
+		case c == nil, f.Kind != dataset.Array:
+		case c.typ == typeVector && !c.isIndexedAs(schema.Vector): // another type could misread the bytes
+			v, _ := parseVector(f)
+			f.Text, _ = encodeVector(v, vector.Float32)
+		case c.typ == typeTag:
+			f.Text, _ = joinTags(f, ',')
 		}
 		if f.Kind != dataset.Null {
 			write = append(write, f.Name, f.Text)
@@ -126,13 +113,15 @@ func (m *Mapper) hash(key string, r *dataset.Record) (write []string, err error)
 	return write, nil
 }
 
-// joinTags returns the elements of an array in the form that an index of hashes reads.
-func joinTags(array dataset.Field) string {
+// joinTags returns the elements of an array in the form that an index of hashes reads, and whether
+// that form keeps them apart.
+func joinTags(array dataset.Field, separator byte) (text string, ok bool) {
 	var tags []string
+	ok = separator != 0
 	for element := range array.Children {
-		tags = append(tags, element.Text)
+		tags, ok = append(tags, element.Text), ok && strings.IndexByte(element.Text, separator) < 0
 	}
-	return strings.Join(tags, ",")
+	return strings.Join(tags, string([]byte{separator})), ok
 }
 
 // rewrittenChild returns the column of a member or an element, or nil if it is stored unchanged.
@@ -152,7 +141,7 @@ func (c *column) rewrite(f dataset.Field) (_ dataset.Field, err error) {
 	if c.converted {
 		f, err = c.apply(f)
 	}
-	if err != nil || f.Kind != dataset.Array && f.Kind != dataset.Object || c.typ == typeVector {
+	if err != nil || !containers.has(f.Kind) || c.typ == typeVector {
 		return f, err
 	}
 	f.Text, err = c.rewriteChildren(f)
@@ -162,34 +151,41 @@ func (c *column) rewrite(f dataset.Field) (_ dataset.Field, err error) {
 func (c *column) rewriteChildren(f dataset.Field) (_ string, err error) {
 	text := append(make([]byte, 0, len(f.Text)), f.Text[0])
 	for child := range f.Children {
-		if text, err = c.appendChild(text, child, f.Kind == dataset.Array); err != nil {
+		var stored bool
+		if child, stored, err = c.rewriteChild(child, f.Kind == dataset.Array); err != nil {
 			return "", err
+		} else if stored {
+			text = appendChild(text, child)
 		}
 	}
 	return string(append(text, f.Text[len(f.Text)-1])), nil
 }
 
-// appendDocument writes the JSON text of a record to the empty buffer dst.
-func appendDocument(dst []byte, root *column, fields []dataset.Field) (_ []byte, err error) {
-	dst = append(dst, '{')
-	for i := 0; i < len(fields) && err == nil; i++ {
-		dst, err = root.appendChild(dst, fields[i], false)
+// rewriteChild converts a member or an element, and reports whether it is stored.
+func (c *column) rewriteChild(f dataset.Field, isElement bool) (_ dataset.Field, stored bool, err error) {
+	child := c.rewrittenChild(f.Name, isElement)
+	if child == nil {
+		return f, true, nil
 	}
-	return append(dst, '}'), err
+	f, err = child.rewrite(f)
+	return f, child.typ != typeSkip, err
 }
 
-// appendChild appends a member or an element to the open object or array that dst starts with.
-func (c *column) appendChild(dst []byte, f dataset.Field, isElement bool) (_ []byte, err error) {
-	if child := c.rewrittenChild(f.Name, isElement); child != nil {
-		if f, err = child.rewrite(f); err != nil || child.typ == typeSkip {
-			return dst, err
+// document returns the JSON text of a record.
+func (m *Mapper) document(fields []dataset.Field) (string, error) {
+	m.buf = append(m.buf[:0], '{')
+	for _, f := range fields {
+		f, stored, err := m.profile.root.rewriteChild(f, false)
+		if err != nil {
+			return "", err
+		}
+		if t := m.bound.members[f.Name]; t != nil {
+			f = m.conform(t, f)
+		}
+		if stored {
+			m.buf = appendChild(m.buf, f)
 		}
 	}
-	if len(dst) > 1 {
-		dst = append(dst, ',')
-	}
-	if !isElement {
-		dst = append(json.AppendQuoted(dst, []byte(f.Name)), ':')
-	}
-	return f.AppendJSON(dst), nil
+	m.buf = append(m.buf, '}')
+	return string(m.buf), nil
 }
