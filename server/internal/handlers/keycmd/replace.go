@@ -20,6 +20,8 @@ import (
 // renames the staging key, so the name proves that the value has all earlier parts. If a part was
 // rejected or lost in a failover, or if the staging key has expired or was evicted, all later
 // requests fail and the key keeps its old value.
+//
+// With EXISTED, the reply is the number of keys that were replaced, instead of OK.
 
 var overwritesKey = []command.KeySpec{{Flags: []string{"OW", "update"}, BeginIndex: 1, Step: 1}}
 
@@ -31,6 +33,7 @@ var replaceCommands = []*command.Command{{
 	Args: []arg.Doc{
 		arg.Key("key", 0), arg.Integer("from"), arg.Integer("to"),
 		arg.Block("write", arg.Integer("count"), arg.String("argument").Many()).Many(),
+		arg.Token("existed", "EXISTED").Opt(),
 	},
 }, {
 	Name: "cairn.unstage", Arity: 3, Flags: command.Write | command.Slow | command.NoScript | command.NoWakeup, Run: unstage,
@@ -52,8 +55,8 @@ func replace(c *command.Ctx) {
 	from, fromOK := types.ParseInt(c.Args[2])
 	to, toOK := types.ParseInt(c.Args[3])
 	var buf [4][][]byte
-	writes := splitWrites(buf[:0], c.Args[4:])
-	if !fromOK || !toOK || writes == nil {
+	writes, options := splitWrites(buf[:0], c.Args[4:])
+	if !fromOK || !toOK || writes == nil || len(options) > 0 && !command.EqualFold(options[0], "existed") {
 		c.SyntaxError()
 		return
 	}
@@ -62,7 +65,11 @@ func replace(c *command.Ctx) {
 		return
 	}
 	k, events := stagingKey(c, to), c.Txn.EventCount()
-	if !takeValue(c, from, k) {
+	deleted, err := c.Txn.Delete(k)
+	if deleted {
+		c.Txn.NotifyKey(engine.EventGeneric, "del", k)
+	}
+	if !c.Succeeded(err) || from != 0 && !takeValue(c, from, k) {
 		return
 	}
 	if to != 0 { // if the fields so far have expired, the staging key must not disappear with them
@@ -75,24 +82,31 @@ func replace(c *command.Ctx) {
 			return
 		}
 	}
-	var err error
 	if to != 0 {
 		_, err = types.SetExpiry(c.Txn, k, c.Txn.Now()+keys.StagingTTL.Milliseconds(), types.Always)
 		c.Txn.TruncateEvents(events)
 	}
-	c.ReplyOK(err)
+	switch {
+	case err != nil || len(options) == 0:
+		c.ReplyOK(err)
+	case deleted:
+		c.Out.Int(1)
+	default:
+		c.Out.Int(0)
+	}
 }
 
-// splitWrites appends the commands in args to writes. It returns nil if a count is invalid.
-func splitWrites(writes [][][]byte, args [][]byte) [][][]byte {
-	for len(args) > 0 {
+// splitWrites appends the commands in args to writes, and also returns the option after them, if
+// any. It returns nil if a count is invalid.
+func splitWrites(writes [][][]byte, args [][]byte) (_ [][][]byte, options [][]byte) {
+	for len(args) > 1 {
 		n, ok := types.ParseInt(args[0])
 		if !ok || n < 2 || n >= int64(len(args)) {
-			return nil
+			return nil, nil
 		}
 		writes, args = append(writes, args[1:1+n]), args[1+n:]
 	}
-	return writes
+	return writes, args
 }
 
 // needsWorker reports whether a write to a new key may take longer than its size suggests.
@@ -115,21 +129,16 @@ func stagingKey(c *command.Ctx, id int64) engine.Key {
 	return k
 }
 
-// takeValue replaces k with the staged value from, without its TTL. If it fails, it has replied.
+// takeValue moves the staged value from to k, without its TTL. If it fails, it has replied.
 func takeValue(c *command.Ctx, from int64, k engine.Key) bool {
-	found, err := c.Txn.Delete(k)
-	if found {
-		c.Txn.NotifyKey(engine.EventGeneric, "del", k)
+	found, err := c.Txn.Move(stagingKey(c, from), k)
+	if err == nil && !found {
+		c.Out.Error(errStagingLost)
+		return false
 	}
-	if err == nil && from != 0 {
-		if found, err = c.Txn.Move(stagingKey(c, from), k); err == nil && !found {
-			c.Out.Error(errStagingLost)
-			return false
-		}
-		if err == nil {
-			_, err = types.Persist(c.Txn, k)
-			c.Txn.NotifyKey(engine.EventGeneric, "restore", k)
-		}
+	if err == nil {
+		_, err = types.Persist(c.Txn, k)
+		c.Txn.NotifyKey(engine.EventGeneric, "restore", k)
 	}
 	return c.Succeeded(err)
 }
