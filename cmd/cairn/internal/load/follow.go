@@ -46,6 +46,9 @@ func (m *Migration) Follow(ctx context.Context) (*Session, error) {
 		return nil, err
 	}
 	p.replicated = true
+	if err := m.checkReplace(ctx, p); err != nil {
+		return nil, err
+	}
 	s := &Session{Migration: m, plan: p, initial: t, timeout: cutoverTimeout, current: p.source, imports: &importSwitch{endpoint: m.Target}}
 	s.ctx, s.cancel = context.WithCancelCause(ctx)
 	for i, shard := range p.source.Shards {

@@ -294,6 +294,9 @@ func (l *Loader) call(db, slot int, args ...string) (wire.Value, error) {
 	return l.callLane.sendWithRetry(&sentCommand{args: args, db: db, slot: slot})
 }
 
+// callFirst is like call, for a command without keys in database 0.
+func (l *Loader) callFirst(args ...string) (wire.Value, error) { return l.call(0, 0, args...) }
+
 // callAll is like call, but sends the command to every node that owns slots.
 func (l *Loader) callAll(db int, args ...string) error {
 	if err := l.awaitAll(); err != nil {

@@ -108,9 +108,40 @@ func TestScanIntoNamespace(t *testing.T) {
 	}
 
 	run(t, source, "FT.CREATE idx TEMPORARY 1000 SCHEMA a TEXT")
+	wantError(t, m.scan(t), "nothing was deleted")
+	expect(t, target, "EXISTS {app}extra", ":1")
+	m.Namespace = "{empty}"
 	wantError(t, m.scan(t), "idx")
 	m.awaitLog(t, errNamespaceSearch.Error())
 	expect(t, target, "FT._LIST", "*[]")
+}
+
+func TestNamespaceOutlivesFailingCopy(t *testing.T) {
+	testnode.Parallel(t)
+	source, target := startRedis(t, "--rdbcompression", "no"), namespaceTarget(t)
+	run(t, target, "SET {app}old 1", "CONFIG SET proto-max-bulk-len 1mb")
+	fails := func(want string) {
+		t.Helper()
+		m := namespaceMigration(t, source, target)
+		wantError(t, m.scan(t), want)
+		s, err := m.Follow(t.Context())
+		if wantError(t, err, want); err == nil {
+			_ = s.close(nil)
+		}
+		expect(t, target, "KEYS {app}*", `*[$"{app}old"]`)
+	}
+	run(t, source, "SET a 1", "SETRANGE long 2000000 x")
+	fails("proto-max-bulk-len")
+	run(t, source, "DEL long", "FUNCTION LOAD "+strings.Replace(library, "7", "8", 1))
+	fails("other code")
+	run(t, source, "FUNCTION FLUSH")
+	run(t, target, "ACL SETUSER default -restore -cairn.load")
+	fails("NOPERM")
+}
+
+func TestUnknownModuleFailsReplaceCheck(t *testing.T) {
+	c := &replaceCheck{applier: applier{l: &Loader{target: target{maxBulkLen: 100}}}, allowed: map[string]bool{"RESTORE": true}}
+	wantError(t, c.record(restoreCommand("k", "\x07\x81modulety", 0)), "not supported")
 }
 
 func TestInNamespace(t *testing.T) {

@@ -32,6 +32,9 @@ func (m *Migration) Scan(ctx context.Context, show func(loaded int64)) (loaded i
 	if err == nil && p.unsynced != "" { // Follow needs no such check: the replica rejects PSYNC
 		err = fmt.Errorf("the source %s is a replica that has not synchronized with its primary: wait for that, or use the primary", p.unsynced)
 	}
+	if err == nil {
+		err = m.checkReplace(ctx, p)
+	}
 	if err != nil {
 		return 0, l.Close(err)
 	}
@@ -39,12 +42,8 @@ func (m *Migration) Scan(ctx context.Context, show func(loaded int64)) (loaded i
 	s := &scanner{Migration: m, plan: &p, l: l}
 	loaded, failed, err := l.Load(func(yield func([]string) error) error {
 		s.yield = yield
-		for _, step := range []func(*wire.Conn) error{s.readIndexes, s.node} {
-			for _, addr := range primaries(&p.source) {
-				if err := withConn(ctx, m.Source, addr, step); err != nil {
-					return err
-				}
-			}
+		if err := s.read(ctx); err != nil {
+			return err
 		}
 		return m.checkCluster(ctx, &p.source)
 	}, show)
@@ -140,6 +139,18 @@ type scanner struct {
 	indexes []indexdef.Definition
 	started bool // a record has been yielded
 	db      int  // database of the last record
+}
+
+// read yields the contents of all primaries.
+func (s *scanner) read(ctx context.Context) error {
+	for _, step := range []func(*wire.Conn) error{s.readIndexes, s.node} {
+		for _, addr := range primaries(&s.plan.source) {
+			if err := withConn(ctx, s.Source, addr, step); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 func (s *scanner) emit(args ...string) error { return s.record(args) }
