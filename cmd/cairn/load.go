@@ -18,17 +18,17 @@ import (
 )
 
 type loadCmd struct {
-	File         []string `arg:"" optional:"" help:"The input: CSV, TSV, JSON, JSON Lines or Parquet (see --key), the output of cairn export, an RDB file (dump.rdb), an append-only file or appendonlydir, or a file with one command per line (SET key value). It may be compressed with gzip or zstd. Omit it or use - for standard input. The target's address may precede it. --key and --dir accept several files."`
+	File         []string `arg:"" optional:"" help:"The input: CSV, TSV, JSON, JSON Lines, Parquet, .xlsx, .zip or a directory of such files (see --key), the output of cairn export, an RDB file (dump.rdb), an append-only file or appendonlydir, or a file with one command per line (SET key value). It may be compressed with gzip or zstd. Omit it or use - for standard input. The target's address may precede it. --key and --dir accept several files."`
 	Demo         string   `placeholder:"SET" help:"Load a demo data set instead: packages (Debian's package index), gosource (the Go standard library's sources), or auto."`
 	Follow       string   `placeholder:"URL" env:"CAIRN_FOLLOW" help:"Copy a running Redis or Valkey (redis://user:password@host:port, rediss:// for TLS) and replicate its changes until Ctrl-C."`
 	Scan         bool     `help:"With --follow: copy the keys once with SCAN and DUMP, for a source that rejects replication."`
 	Replace      bool     `help:"With --follow: first delete all keys and functions of the target."`
 	Verify       bool     `help:"With --follow: compare all keys before reporting success, instead of a sample."`
-	Partial      bool     `help:"Accept records with an empty or repeated --key, or a JSON Lines export without its last line. Load a corrupt or truncated RDB or compressed file as far as it can be read."`
+	Partial      bool     `help:"Accept records with an empty or repeated --key, records saved by --rejects, or a JSON Lines export without its last line. Load a corrupt or truncated RDB or compressed file as far as it can be read."`
 	Commands     bool     `help:"Run the lines of a text as commands, even if they look like a table."`
 	Limit        int      `help:"Load at most this many records of the demo data set; 0 for all."`
 	Addr         string   `help:"The standalone node or any node of the cluster: a port, host:port or URL (default: 127.0.0.1:7000, or :6379 if nothing listens there)."`
-	DryRun       bool     `help:"Connect and read the input, but change nothing. With --key, show the first keys."`
+	DryRun       bool     `help:"Connect and read the input, but change nothing. With --key, show the first keys, and count new and replaced keys."`
 	jsonFlag     `embed:""`
 	passwordFlag `embed:""`
 
@@ -50,6 +50,7 @@ With --dir, no server is involved: the command sorts the files and builds a new 
 
   cairn load 7000 products.csv --key 'product:#{id}' --index products
   cairn load 7000 orders.jsonl.gz --key 'order:#{customer.id}:#{number}'
+  cairn load 7000 sales/ --key 'sale:#{id}' --rejects rejected.csv
   cairn load --demo auto
   cairn load /var/lib/redis/dump.rdb
   cairn load 7000 users.jsonl
@@ -63,15 +64,6 @@ With --dir, no server is involved: the command sorts the files and builds a new 
 }
 
 func (c *loadCmd) Run(out *output, access *accessFlags) error {
-	err := c.run(out, access)
-	if e, ok := errors.AsType[*load.NoKeyError](err); ok {
-		c.printAdvice(out.stderr, e)
-		return e
-	}
-	return err
-}
-
-func (c *loadCmd) run(out *output, access *accessFlags) error {
 	if err := c.takeAddress(); err != nil {
 		return err
 	}
@@ -83,7 +75,7 @@ func (c *loadCmd) run(out *output, access *accessFlags) error {
 	case c.Namespace != "" && (c.Dir != "" || c.Demo != "" || c.wantsDataset()):
 		return usageError("--namespace excludes --dir, --demo and --key")
 	case c.Dir != "":
-		return c.build(out)
+		return c.advise(out, wire.Access{}, c.build(out))
 	case c.Node != "" || c.Memory != "" || c.Config != "":
 		return usageError("--node, --memory and --config require --dir")
 	case len(c.File) > 1 && !c.wantsDataset():
@@ -105,23 +97,29 @@ func (c *loadCmd) run(out *output, access *accessFlags) error {
 	if c.Scan || c.Replace || c.Verify {
 		return usageError("--scan, --replace and --verify require --follow")
 	}
+	return c.advise(out, settings, c.loadOnline(out, settings))
+}
+
+func (c *loadCmd) connect(ctx context.Context, access wire.Access) (*load.Loader, error) {
+	addr, err := c.target(access)
+	if err != nil {
+		return nil, err
+	}
+	return load.New(ctx, access.Endpoint(addr))
+}
+
+// loadOnline loads files or demo data into a running node or cluster.
+func (c *loadCmd) loadOnline(out *output, access wire.Access) error {
 	ctx, stop := interruptible()
 	defer stop()
-	connect := func() (*load.Loader, error) {
-		addr, err := c.target(settings)
-		if err != nil {
-			return nil, err
-		}
-		return load.New(ctx, settings.Endpoint(addr))
-	}
 	if c.wantsDataset() {
-		return c.loadDataset(ctx, out, connect)
+		return c.loadDataset(ctx, out, access)
 	}
 	in, err := c.source(ctx)
 	if err != nil {
 		return err
 	}
-	l, err := connect()
+	l, err := c.connect(ctx, access)
 	if err != nil {
 		return err
 	}
@@ -149,9 +147,27 @@ type loadReport struct {
 	Complete bool   `json:"complete"`
 
 	// These fields require --key.
-	Skipped int64      `json:"skipped,omitempty"` // records that did not become keys
-	Index   []string   `json:"index,omitempty"`
-	Preview [][]string `json:"preview,omitempty"`
+	Skipped         int64               `json:"skipped,omitempty"` // records that did not become keys
+	Index           []string            `json:"index,omitempty"`
+	Preview         [][]string          `json:"preview,omitempty"`
+	Rejected        int64               `json:"rejected,omitempty"` // the skipped records that --rejects has saved
+	IndexFailures   []load.IndexFailure `json:"index_failures,omitempty"`
+	*load.KeyCounts                     // nil after a failure, or if the target denies the count
+}
+
+// details returns the end of the summary line.
+func (r *loadReport) details() (text string) {
+	if r.KeyCounts != nil {
+		text = ": " + r.KeyCounts.String()
+	}
+	failures := int64(0)
+	for _, f := range r.IndexFailures {
+		failures += f.Records
+	}
+	if failures > 0 {
+		text += "; " + human.Count(failures, "indexing failure", "indexing failures")
+	}
+	return text
 }
 
 // load sends the input to the target, and reports the result.
@@ -179,12 +195,18 @@ func (c *loadCmd) load(out *output, l *load.Loader, in *input) error {
 	case err == nil && failed > 0:
 		err = fmt.Errorf("%d of %d commands failed", failed, loaded+failed)
 	}
+	report := loadReport{DryRun: c.DryRun, Commands: loaded, Failed: failed, Skipped: in.left.Skipped, Preview: in.preview}
+	if d := in.dataset; d != nil {
+		if report.Index, report.Rejected = d.Index(), d.Rejected(); err == nil {
+			report.KeyCounts, report.IndexFailures = d.Counts(), d.IndexFailures
+		}
+	}
+	for _, f := range report.IndexFailures {
+		printIndented(out.stderr, strings.Split(f.String(), "\n"))
+	}
 	if c.JSON {
 		err = cmp.Or(err, c.checkSkipped(&in.left))
-		report := loadReport{
-			DryRun: c.DryRun, Commands: loaded, Failed: failed, Complete: err == nil,
-			Skipped: in.left.Skipped, Index: in.index, Preview: in.preview,
-		}
+		report.Complete = err == nil
 		if in.left.Export {
 			report.Keys = &in.left.Keys
 		}
@@ -197,7 +219,7 @@ func (c *loadCmd) load(out *output, l *load.Loader, in *input) error {
 	case err != nil:
 		return err
 	case in.left.Export:
-		fmt.Fprintf(out.stdout, "%s %s into %s\n", human.Count(in.left.Keys, "key", "keys"), verb, l)
+		fmt.Fprintf(out.stdout, "%s %s into %s%s\n", human.Count(in.left.Keys, "key", "keys"), verb, l, report.details())
 	default:
 		fmt.Fprintf(out.stdout, "%d records %s into %s\n%s", loaded, verb, l, in.hint)
 	}
@@ -260,8 +282,8 @@ type input struct {
 
 	// These fields are set with --key.
 	sent    *atomic.Int64 // the records so far, each of which takes several commands
-	index   []string      // the FT.CREATE command
-	preview [][]string    // the first writes of a dry run
+	dataset *load.Dataset
+	preview [][]string // the first writes of a dry run
 }
 
 // paths returns the inputs, in which "-" is standard input.

@@ -20,30 +20,40 @@ import (
 	"github.com/cairndb/cairn/cmd/cairn/internal/progress"
 	"github.com/cairndb/cairn/cmd/cairn/internal/shell"
 	"github.com/cairndb/cairn/cmd/cairn/internal/textfile"
+	"github.com/cairndb/cairn/server/wire"
 )
 
 // datasetFlags are the flags of a load of ordinary files.
 type datasetFlags struct {
-	Key       string   `placeholder:"TEMPLATE" help:"Store each record of a CSV, JSON or Parquet file under this key, such as 'product:#{id}'. #{a.b} is a nested field, and #{#} the record's number."`
+	Key       string   `placeholder:"TEMPLATE" help:"Store each record of a table or a JSON file under this key, such as 'product:#{id}'. #{a.b} is a nested field, and #{#} the record's number."`
 	As        string   `placeholder:"TYPE" help:"With --key: hash, json or string (default: hash for tables, json for documents)."`
 	TTL       string   `placeholder:"DURATION" help:"With --key: expire the keys after this time, such as 3600, 90m or 7d."`
-	Type      []string `placeholder:"COLUMN=TYPE" help:"With --key: convert a column to text, tag, number, decimal-point, decimal-comma, boolean, json or vector, or skip it."`
-	Index     string   `placeholder:"NAME" help:"With --key: derive a search index from the columns, and create it."`
+	Type      []string `placeholder:"COLUMN=TYPE" help:"With --key: convert a column to text, tag, number (or decimal-point, decimal-comma), boolean, date (or date-dmy, date-mdy), geo (or geo-latlon), json or vector, or skip it. NAME=geo:LON:LAT combines two columns."`
+	Index     string   `placeholder:"NAME" help:"With --key: derive a search index from the columns, and create it. If it exists, it is kept and determines the types."`
+	Language  string   `placeholder:"NAME" help:"With --index: the language of the text, such as german or chinese (default: chosen by the script)."`
+	Rejects   string   `placeholder:"FILE" help:"With --key: save malformed records in this file, and load the others. If there are any, the exit code is 1 unless --partial is set."`
 	Separator string   `placeholder:"CHAR" help:"With --key: the separator of a table, such as ';' or tab (default: detected)."`
 	Header    string   `placeholder:"LINE" help:"With --key: the line number of a table's header, or none (default: detected)."`
-	Quote     string   `placeholder:"STYLE" help:"With --key: how a table escapes quotes in quoted cells: double (the default), backslash, or none if it does not quote cells."`
+	Quote     string   `placeholder:"STYLE" help:"With --key: how a table escapes quotes in quoted cells: double (the default), backslash, none if it does not quote cells, or postgres for the text format of COPY."`
 	Encoding  string   `placeholder:"NAME" help:"With --key: the encoding, such as windows-1251 or shift_jis (default: Unicode or windows-1252)."`
 	Records   string   `placeholder:"PATH" help:"With --key: the member of a JSON object that has the array of records, such as data.items."`
+	Null      string   `placeholder:"TEXT" help:"With --key: the text of a cell that stands for null, such as NULL or NA."`
+	Sheet     string   `placeholder:"NAME" help:"With --key: the sheet of a workbook, by its name or its number from 1."`
+	Member    string   `placeholder:"NAME" help:"With --key: the file to read from a zip archive."`
 }
 
 // wantsDataset reports whether any of the flags is set.
 func (f *datasetFlags) wantsDataset() bool {
-	return cmp.Or(f.Key, f.As, f.TTL, f.Index, f.Separator, f.Header, f.Quote, f.Encoding, f.Records) != "" || len(f.Type) > 0
+	return cmp.Or(f.Key, f.As, f.TTL, f.Index, f.Separator, f.Header, f.Quote, f.Encoding, f.Records,
+		f.Language, f.Rejects, f.Null, f.Sheet, f.Member) != "" || len(f.Type) > 0
 }
 
 func (f *datasetFlags) datasetOptions() (o load.DatasetOptions, err error) {
-	o.Mapping = mapping.Options{Key: f.Key, As: f.As, Types: f.Type, Index: f.Index}
-	o.Format = dataset.Options{Encoding: f.Encoding, Quoting: textfile.Quoting(f.Quote), Records: f.Records}
+	o.Mapping = mapping.Options{Key: f.Key, As: f.As, Types: f.Type, Index: f.Index, Language: f.Language}
+	o.Format = dataset.Options{Encoding: f.Encoding, Quoting: textfile.Quoting(f.Quote), Records: f.Records, Null: f.Null, Sheet: f.Sheet, Member: f.Member}
+	if f.Rejects == "-" {
+		return o, errors.New("--rejects requires a file, because standard output has the summary")
+	}
 	if f.TTL != "" {
 		if o.TTL, err = load.ParseTTL(f.TTL); err != nil {
 			return o, fmt.Errorf("--ttl %q: %w", f.TTL, err)
@@ -68,15 +78,6 @@ func (f *datasetFlags) datasetOptions() (o load.DatasetOptions, err error) {
 	return o, o.Format.Validate()
 }
 
-// openData opens a file, which stays open until the process exits, or standard input for "-".
-func openData(path string) (name string, f *os.File, err error) {
-	if path == "-" {
-		return load.StandardInputName, os.Stdin, nil
-	}
-	f, err = os.Open(path)
-	return path, f, err
-}
-
 // openDataset checks the flags and opens the files. Without --key, it fails with advice.
 func (c *loadCmd) openDataset(ctx context.Context, left *load.LeftOut) (d *load.Dataset, err error) {
 	o, err := c.datasetOptions()
@@ -86,21 +87,20 @@ func (c *loadCmd) openDataset(ctx context.Context, left *load.LeftOut) (d *load.
 	if err != nil {
 		return nil, exitError{exitUsage, err}
 	}
-	for _, path := range c.paths() {
-		name, f, err := openData(path)
-		if err != nil {
-			return nil, err
+	if d == nil {
+		if c.Rejects != "" {
+			o.Format.Reject = func(*dataset.Record, error) error { return nil }
 		}
-		if d == nil {
-			err := load.Advise(name, load.Interruptible(ctx, f), o.Format)
-			if e, ok := errors.AsType[*load.NoKeyError](err); ok && len(e.Advice.Columns) == 1 && strings.Contains(e.Advice.Columns[0].Name, " ") {
-				err = usageError("options such as --ttl and --index require --key, and do not apply to files of commands")
-			}
-			return nil, err
+		err := load.AdvisePaths(ctx, c.paths(), o.Format)
+		if e, ok := errors.AsType[*load.NoKeyError](err); ok && len(e.Advice.Columns) == 1 && strings.Contains(e.Advice.Columns[0].Name, " ") && c.Sheet == "" {
+			err = usageError("options such as --ttl and --index require --key, and do not apply to files of commands")
 		}
-		d.Add(name, f)
+		return nil, err
 	}
-	return d, nil
+	if err = d.AddPaths(c.paths()); err == nil && c.Rejects != "" {
+		err = d.SaveRejects(c.Rejects)
+	}
+	return d, err
 }
 
 // examine makes the first pass over a dataset, and prints its index.
@@ -130,7 +130,7 @@ func (c *loadCmd) examine(out *output, d *load.Dataset, left *load.LeftOut) erro
 }
 
 // loadDataset loads ordinary files into a running node or cluster.
-func (c *loadCmd) loadDataset(ctx context.Context, out *output, connect func() (*load.Loader, error)) error {
+func (c *loadCmd) loadDataset(ctx context.Context, out *output, access wire.Access) error {
 	const shownKeys = 5
 	in := &input{label: "Loading"}
 	d, err := c.openDataset(ctx, &in.left)
@@ -138,9 +138,12 @@ func (c *loadCmd) loadDataset(ctx context.Context, out *output, connect func() (
 		return err
 	}
 	defer d.Close()
-	l, err := connect()
+	l, err := c.connect(ctx, access)
 	if err != nil {
 		return err
+	}
+	if err := l.ReadIndexes(d); err != nil {
+		return l.Close(fmt.Errorf("%w; nothing was loaded", err))
 	}
 	if err := c.examine(out, d, &in.left); err != nil {
 		return l.Close(err)
@@ -148,7 +151,7 @@ func (c *loadCmd) loadDataset(ctx context.Context, out *output, connect func() (
 	if err := l.PrepareDataset(d, c.DryRun); err != nil {
 		return l.Close(fmt.Errorf("%w; nothing was loaded", err))
 	}
-	in.each, in.size, in.index, in.sent = d.Records, d.Size(), d.Index(), new(atomic.Int64)
+	in.each, in.size, in.dataset, in.sent = d.Records, d.Size(), d, new(atomic.Int64)
 	d.OnKey = func(write []string) {
 		if in.sent.Add(1) <= shownKeys && c.DryRun {
 			in.preview = append(in.preview, write)
@@ -175,8 +178,39 @@ func printIndented(w io.Writer, lines []string) {
 	}
 }
 
+// advise prints a suggestion if err means that the input is a table that needs --key.
+func (c *loadCmd) advise(out *output, access wire.Access, err error) error {
+	e, _ := errors.AsType[*load.NoKeyError](err)
+	if errors.Is(err, load.ErrNoManifest) || e != nil && len(c.File) > 1 && !c.wantsDataset() {
+		advice := load.AdvisePaths(context.Background(), c.File, dataset.Options{})
+		if !errors.As(advice, &e) && e == nil {
+			return fmt.Errorf("%w; it cannot be read as a table either: %w", err, advice)
+		}
+	}
+	if e == nil {
+		return err
+	}
+	c.printAdvice(out.stderr, e, c.avoidCollisions(access, e.Advice))
+	return e
+}
+
+// avoidCollisions adapts a suggestion to the target, and returns a note for the user, or "".
+func (c *loadCmd) avoidCollisions(access wire.Access, a *mapping.Advice) string {
+	if c.Dir != "" { // a new directory has no keys
+		return load.AvoidCollisions(nil, a)
+	}
+	l, err := c.connect(context.Background(), access)
+	if err != nil {
+		load.AvoidCollisions(nil, a)
+		return fmt.Sprintf("The target was not checked for existing keys (%v). Add --dry-run to count the keys that would be replaced.", err)
+	}
+	note := load.AvoidCollisions(l, a)
+	_ = l.Close(nil) // nothing was written
+	return note
+}
+
 // printAdvice lists the columns of a file, and completes the command line.
-func (c *loadCmd) printAdvice(w io.Writer, e *load.NoKeyError) {
+func (c *loadCmd) printAdvice(w io.Writer, e *load.NoKeyError, note string) {
 	const maxListed = 100
 	a := e.Advice
 	printIndented(w, e.Notes)
@@ -192,6 +226,9 @@ func (c *loadCmd) printAdvice(w io.Writer, e *load.NoKeyError) {
 	}
 	end := slices.Index(append(slices.Clone(os.Args), "--"), "--")
 	fmt.Fprintf(w, "\nTo store each record in its own key, run:\n  %s\n", shell.Command(slices.Concat(os.Args[:end], flags, os.Args[end:])))
+	if note != "" {
+		fmt.Fprintln(w, note)
+	}
 	if c.Index == "" {
 		fmt.Fprintf(w, "To search the records with FT.SEARCH, add --index %s.\n", shell.Quote(a.Index))
 	}

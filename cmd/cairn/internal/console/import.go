@@ -30,16 +30,18 @@ const (
 type importRequest struct {
 	File string // the upload's ID
 	mapping.Options
-	TTL               string
-	Separator         byte
-	Header            int
-	Quote             textfile.Quoting
-	Encoding, Records string
+	TTL                 string
+	Separator           byte
+	Header              int
+	Quote               textfile.Quoting
+	Encoding, Records   string
+	Null, Sheet, Member string
 }
 
 func (req *importRequest) format() dataset.Options {
 	return dataset.Options{
 		Separator: req.Separator, Header: max(req.Header, dataset.NoHeader), Quoting: req.Quote, Encoding: req.Encoding, Records: req.Records,
+		Null: req.Null, Sheet: req.Sheet, Member: req.Member,
 	}
 }
 
@@ -62,13 +64,14 @@ type importPreview struct {
 	Advice *mapping.Advice `json:"advice"` // nil if the file has no readable record
 	Types  []string        `json:"types"`  // to which a column can be converted
 	// Error is a problem with the file or the options. The advice helps the user to correct it.
-	Error   string       `json:"error,omitempty"`
-	First   []previewKey `json:"first"`
-	Index   string       `json:"index"` // the FT.CREATE command
-	Keys    int64        `json:"keys"`
-	Skipped int64        `json:"skipped"`
-	Partial bool         `json:"partial"` // the file has more records than were examined
-	Notes   []string     `json:"notes"`
+	Error   string          `json:"error,omitempty"`
+	First   []previewKey    `json:"first"`
+	Index   string          `json:"index"` // the FT.CREATE command
+	Keys    int64           `json:"keys"`
+	Skipped int64           `json:"skipped"`
+	Partial bool            `json:"partial"` // the file has more records than were examined
+	Notes   []string        `json:"notes"`
+	Counts  *load.KeyCounts `json:"counts"` // nil if the target denies the count
 }
 
 type previewKey struct {
@@ -92,14 +95,19 @@ func (c *Console) previewImport(s *session, r *http.Request) (any, error) {
 	}
 	out := &importPreview{Types: mapping.Types}
 	return out, c.uploads.use(s, req.File, func(u *upload) error {
-		if err := out.read(r.Context(), u, req); err != nil {
+		l, err := load.New(r.Context(), c.endpoint(s))
+		if err == nil {
+			err = out.read(r.Context(), l, u, req)
+		}
+		if err != nil {
 			out.Error = err.Error()
 		}
 		return nil
 	})
 }
 
-func (out *importPreview) read(ctx context.Context, u *upload, req importRequest) error {
+// advise describes the file, and completes a request that has no key template.
+func (out *importPreview) advise(l *load.Loader, u *upload, req *importRequest) error {
 	format := req.format()
 	err := format.Validate()
 	if err != nil {
@@ -113,19 +121,33 @@ func (out *importPreview) read(ctx context.Context, u *upload, req importRequest
 	}
 	out.Advice.Columns = out.Advice.Columns[:min(len(out.Advice.Columns), previewColumns)]
 	if req.Key == "" {
+		if note := load.AvoidCollisions(l, out.Advice); note != "" {
+			out.Notes = append(out.Notes, note)
+		}
 		req.Key, req.Records = out.Advice.Key, cmp.Or(req.Records, out.Advice.Records)
+	}
+	return nil
+}
+
+// read makes a dry run, and closes l.
+func (out *importPreview) read(ctx context.Context, l *load.Loader, u *upload, req importRequest) error {
+	if err := out.advise(l, u, &req); err != nil {
+		return l.Close(err)
 	}
 	var left load.LeftOut
 	d, err := req.open(ctx, u, &left)
 	if err != nil {
-		return err
+		return l.Close(err)
 	}
 	defer d.Close()
 	d.Preview, d.OnKey = true, out.addKey
-	if err = d.Examine(func(int64) {}); err == nil {
-		err = d.Records(func([]string) error { return nil })
+	if err = prepareImport(l, d, func(int64) {}); err == nil {
+		_, _, err = l.DryRun(d.Records, func(int64) {})
 	}
-	out.Keys, out.Skipped, out.Notes = left.Keys, left.Skipped, left.Lines()
+	if err == nil {
+		out.Counts = d.Counts()
+	}
+	out.Keys, out.Skipped, out.Notes = left.Keys, left.Skipped, slices.Concat(out.Notes, l.Samples(), importNotes(d, &left))
 	out.Index, out.Partial = commandLine(d.Index()), d.Truncated
 	if resemblesExport(out.Advice.Columns) {
 		out.Notes = append(out.Notes, "This looks like an export. To restore its keys with their types and TTLs, use cairn load without --key instead.")
@@ -184,15 +206,19 @@ func (c *Console) runImport(ctx context.Context, j *job, u *upload, req importRe
 		return err
 	}
 	defer d.Close()
-	l, err := c.prepareImport(ctx, j, d)
+	l, err := load.New(ctx, c.endpoint(j.session))
+	if err == nil {
+		err = prepareImport(l, d, func(records int64) { j.progress(records, 0) })
+	}
 	if err != nil {
 		return fmt.Errorf("%w; nothing was imported", err)
 	}
+	j.log(commandLine(d.Index()))
 	var sent atomic.Int64
 	d.OnKey = func([]string) { sent.Add(1) }
-	left.Chunks, l.OnProblem = l.ReplacesKeys(), j.log
+	l.OnProblem = j.log
 	_, rejected, err := l.Load(d.Records, func(int64) { j.progress(sent.Load(), d.Size()) })
-	j.log(strings.Join(left.Lines(), "\n"))
+	j.log(strings.Join(importNotes(d, &left), "\n"))
 	switch rejected += left.Failed; {
 	case err != nil:
 		return fmt.Errorf("%w; the keys that were already imported remain", err)
@@ -200,24 +226,35 @@ func (c *Console) runImport(ctx context.Context, j *job, u *upload, req importRe
 		return fmt.Errorf("the import is incomplete: %s failed", human.Count(rejected, "command", "commands"))
 	}
 	j.logf("Imported %s.", human.Count(left.Keys, "key", "keys"))
+	if counts := d.Counts(); counts != nil {
+		j.logf("%s.", counts)
+	}
 	j.all.mu.Lock()
 	defer j.all.mu.Unlock()
 	j.Skipped = left.Skipped
 	return nil
 }
 
-// prepareImport checks the whole file, connects, and creates the index.
-func (c *Console) prepareImport(ctx context.Context, j *job, d *load.Dataset) (*load.Loader, error) {
-	if err := d.Examine(func(records int64) { j.progress(records, 0) }); err != nil {
-		return nil, err
+// prepareImport checks the file, and creates the index unless d is a preview. If it fails, it
+// closes l.
+func prepareImport(l *load.Loader, d *load.Dataset, show func(records int64)) error {
+	err := l.ReadIndexes(d)
+	if err == nil {
+		err = d.Examine(show)
 	}
-	l, err := load.New(ctx, c.endpoint(j.session))
+	if err == nil {
+		err = l.PrepareDataset(d, d.Preview)
+	}
 	if err != nil {
-		return nil, err
+		return l.Close(err)
 	}
-	if err := l.PrepareDataset(d, false); err != nil {
-		return nil, l.Close(err)
+	return nil
+}
+
+func importNotes(d *load.Dataset, left *load.LeftOut) []string {
+	notes := left.Lines()
+	for _, f := range d.IndexFailures {
+		notes = append(notes, strings.Split(f.String(), "\n")...)
 	}
-	j.log(commandLine(d.Index()))
-	return l, nil
+	return notes
 }

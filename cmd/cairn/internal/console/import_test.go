@@ -81,6 +81,22 @@ func TestImport(t *testing.T) {
 	v.expect("DBSIZE", "(integer) 3")
 }
 
+func TestSecondImport(t *testing.T) {
+	testnode.Parallel(t)
+	v := openConsole(t, Options{Open: true}, testnode.StartCairn(t).Addr())
+	v.expect("HSET product:1 name old", "(integer) 1")
+	v.expect("FT.CREATE products PREFIX 1 product: SCHEMA price NUMERIC", "OK")
+	table := v.upload("products.csv", "id,price\n1,5\n2,free\n")
+	if p := mustPost[importPreview](v, "import/preview", table); p.Counts.Replaced != 0 || p.Advice.Index == "products" {
+		t.Errorf("got the advice %+v, with %s", p.Advice, p.Counts)
+	}
+	table.Key = "product:#{id}"
+	if p := mustPost[importPreview](v, "import/preview", table); p.Counts.Replaced != 1 || !strings.Contains(strings.Join(p.Notes, ""), "rejects 1 record") {
+		t.Errorf("got %+v", p)
+	}
+	v.imports(table, table.Key, done, "1 new, 1 replaced")
+}
+
 // TestUploadSpace checks that a discarded file stays readable, and counts toward the limit, for as
 // long as it is in use.
 func TestUploadSpace(t *testing.T) {

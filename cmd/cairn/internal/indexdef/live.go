@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/cairndb/cairn/engine/search/schema"
 	"github.com/cairndb/cairn/server/wire"
 )
 
@@ -95,6 +96,15 @@ func (d *Definition) Fetch(call Call) (listsAliases bool, err error) {
 	}
 	d.Aliases = aliases.Strings()
 	return !aliases.IsError(), nil
+}
+
+// SchemaOf returns the definition in a reply to FT.INFO in RESP2.
+func SchemaOf(info wire.Value) (*schema.Schema, error) {
+	var d Definition
+	if err := cmp.Or(info.Err(), d.parseInfo(info)); err != nil {
+		return nil, err
+	}
+	return schema.Parse(d.Args)
 }
 
 // parseInfo sets d.Args from the reply to FT.INFO in RESP2.

@@ -23,29 +23,24 @@ type DatasetOptions struct {
 	TTL     time.Duration // 0 for none
 }
 
-// Dataset loads the records of ordinary files, such as CSV, as keys. Call Add for each file, then
-// Examine and Loader.PrepareDataset, and then pass Records to Loader.Load.
+// Dataset loads the records of ordinary files, such as CSV, as keys. Add the files, call
+// Loader.ReadIndexes, Examine and Loader.PrepareDataset, and then pass Records to Loader.Load.
 type Dataset struct {
 	// OnKey, if set, is called with the command that fills each key.
 	OnKey func(write []string)
 	// Preview limits both passes to the start of each file. Truncated is then set if there is more.
 	Preview, Truncated bool
+	// IndexFailures is set when Records has succeeded.
+	IndexFailures []IndexFailure
 
-	ctx     context.Context
+	fileList
 	options DatasetOptions
 	mapper  *mapping.Mapper
-	left    *LeftOut
-	files   []*datasetFile
 	size    int64
-}
-
-// datasetFile is an input that can be read twice.
-type datasetFile struct {
-	name    string
-	in      io.Reader
-	regular *io.SectionReader // nil for a pipe
-	saved   *spool            // the part of a pipe that Examine has read
-	unit    string            // of the positions of its records
+	rejects *rejects    // nil unless SaveRejects was called
+	counter *keyCounter // nil without a target
+	indexes []*indexCheck
+	stored  storedRecord
 }
 
 // NewDataset validates the options. The dataset reports to left, and must be closed.
@@ -55,18 +50,18 @@ func NewDataset(ctx context.Context, o DatasetOptions, left *LeftOut) (*Dataset,
 		return nil, err
 	}
 	o.Format.Expected, left.Export = mapper.KeyFields(), true
-	return &Dataset{ctx: ctx, options: o, mapper: mapper, left: left}, nil
-}
-
-// Add appends a file. Its records are numbered after those of the previous one.
-func (d *Dataset) Add(name string, in io.Reader) {
-	d.files = append(d.files, &datasetFile{name: name, in: Interruptible(d.ctx, in), regular: restOfFile(in), saved: newSpool()})
+	return &Dataset{fileList: fileList{ctx: ctx, left: left}, options: o, mapper: mapper}, nil
 }
 
 // Close frees the temporary files.
 func (d *Dataset) Close() {
 	for _, f := range d.files {
-		f.saved.end(io.EOF)
+		if f.saved != nil {
+			f.saved.end(io.EOF)
+		}
+	}
+	if d.rejects != nil {
+		d.rejects.close()
 	}
 }
 
@@ -83,16 +78,23 @@ var errSampled = errors.New("enough records were examined")
 func (d *Dataset) Examine(show func(records int64)) error {
 	const sampleBytes = spoolMemory / 2
 	records, complete := int64(0), true
+	var firstRejected error
 	for _, f := range d.files {
 		copied := &countingWriter{to: f.saved}
-		err := d.read(f, io.TeeReader(f.in, copied), func(r *dataset.Record) error {
+		reject := func(r *dataset.Record, cause error) error {
+			if firstRejected == nil {
+				firstRejected = nameFile(f.name, fmt.Errorf("%s: %w", r.Position, cause))
+			}
+			return nil
+		}
+		err := d.read(f, io.TeeReader(f.pipe, copied), reject, func(r *dataset.Record) error {
+			if err := d.mapper.Examine(r); err != nil {
+				return d.mappingFailed(r, err, reject)
+			}
 			if records++; records%4096 == 0 {
 				show(records)
 			}
-			if err := d.mapper.Examine(r); err != nil {
-				return fmt.Errorf("%s: %w", r.Position, err)
-			}
-			if f.regular == nil && (records >= mapping.SampleRecords || copied.n > sampleBytes && r.NotData == "") && !d.mapper.NeedsAll() {
+			if f.pipe != nil && (records >= mapping.SampleRecords || copied.n > sampleBytes && r.NotData == "") && !d.mapper.NeedsAll() {
 				complete = false
 				return errSampled
 			}
@@ -104,11 +106,16 @@ func (d *Dataset) Examine(show func(records int64)) error {
 		if err := d.mapper.EndFile(); err != nil {
 			return errors.New(d.inFile(f, err.Error()))
 		}
-		if saved := io.LimitReader(f.saved, copied.n); err == nil {
-			f.in = saved // a terminal would wait for more input after its end
-		} else {
-			f.in = io.MultiReader(saved, f.in)
+		switch saved := io.LimitReader(f.saved, copied.n); {
+		case f.pipe == nil:
+		case err == nil:
+			f.pipe = saved // a terminal would wait for more input after its end
+		default:
+			f.pipe = io.MultiReader(saved, f.pipe)
 		}
+	}
+	if records == 0 && firstRejected != nil {
+		return fmt.Errorf("all records are malformed, starting with %w", firstRejected)
 	}
 	if show(records); complete {
 		d.size = records
@@ -123,38 +130,32 @@ func (d *Dataset) addNotes() {
 	}
 }
 
-// read calls fn for each record of a file, which it reads from pipe unless it is a regular file.
-func (d *Dataset) read(f *datasetFile, pipe io.Reader, fn func(*dataset.Record) error) error {
-	const maxNotes = 40
-	if f.regular != nil {
-		pipe = io.NewSectionReader(f.regular, 0, f.regular.Size())
-	}
-	format, notes := d.options.Format, 0
-	format.Note = func(text string) {
-		if notes++; notes <= maxNotes {
-			d.left.addRemark(d.inFile(f, text), false)
-		}
+// rejectFunc handles a malformed record, as dataset.Options.Reject does.
+type rejectFunc = func(r *dataset.Record, cause error) error
+
+// read makes one pass over a file. It calls reject only after SaveRejects.
+func (d *Dataset) read(f *datasetFile, pipe io.Reader, reject rejectFunc, fn func(*dataset.Record) error) error {
+	format := d.options.Format
+	if d.rejects != nil {
+		format.Reject = func(r *dataset.Record, cause error) error { return cmp.Or(reject(r, cause), context.Cause(d.ctx)) }
 	}
 	var seen preview
-	err := dataset.Read(f.name, pipe, format, func(r *dataset.Record) error {
-		if d.ctx.Err() != nil {
-			return context.Cause(d.ctx)
-		}
+	err := d.readFile(f, pipe, format, func(r *dataset.Record) error {
 		if d.Preview && !seen.admit(r) {
 			d.Truncated = true
 			return errPreviewEnd
 		}
 		return fn(r)
 	})
-	return nameFile(f.name, ignoreErr(err, errPreviewEnd))
+	return ignoreErr(err, errPreviewEnd)
 }
 
-// inFile adds the name of a file to a text if there are several.
-func (d *Dataset) inFile(f *datasetFile, text string) string {
-	if len(d.files) > 1 {
-		return f.name + ", " + text
+// mappingFailed treats a value that does not fit its type like a malformed record.
+func (d *Dataset) mappingFailed(r *dataset.Record, err error, reject rejectFunc) error {
+	if d.rejects != nil && errors.As(err, new(mapping.ValueError)) {
+		return reject(r, err)
 	}
-	return text
+	return fmt.Errorf("%s: %w", r.Position, err)
 }
 
 // A position in a dataset is the index of a file, shifted by fileShift, plus a line or row number.
@@ -171,27 +172,48 @@ func (d *Dataset) Records(yield func([]string) error) error {
 	repeats := mapping.NewRepeats()
 	defer repeats.Close()
 	defer d.addNotes()
-	var position uint64
-	d.left.position = func() string { return d.describe(position) }
-	for i, f := range d.files {
-		var failed error // not caused by the file
-		err := d.read(f, f.in, func(r *dataset.Record) error {
-			f.unit, position = r.Unit, uint64(i)<<fileShift|uint64(r.Number)
-			switch write, skipped, err := d.mapper.Map(r); {
-			case err != nil:
-				return fmt.Errorf("%s: %w", r.Position, err)
-			case write == nil:
-				d.left.skip(skipped, d.describe(position))
-			default:
-				failed = cmp.Or(d.store(write, yield), repeats.Add(write[1], position))
-			}
-			return failed
-		})
-		if err != nil {
-			return cmp.Or(failed, err)
-		}
+	var err error
+	for i := 0; i < len(d.files) && err == nil; i++ {
+		err = d.storeFile(i, repeats, yield)
 	}
-	return d.reportRepeats(repeats)
+	if d.rejects != nil && (err == nil || d.rejects.records > 0) {
+		err = errors.Join(err, d.rejects.commit(d.left))
+	}
+	if err != nil {
+		return err
+	}
+	return cmp.Or(d.reportRepeats(repeats), d.collectIndexFailures())
+}
+
+// storeFile makes the second pass over one file.
+func (d *Dataset) storeFile(index int, repeats *mapping.Repeats, yield func([]string) error) error {
+	f := d.files[index]
+	var position uint64
+	var failed error // not caused by the file
+	d.left.position = func() string { return d.describe(position) }
+	reject := func(r *dataset.Record, cause error) error {
+		d.left.skip("malformed records", printable(d.inFile(f, fmt.Sprintf("%s: %v", r.Position, cause))))
+		failed = d.rejects.add(r)
+		return failed
+	}
+	err := d.read(f, f.pipe, reject, func(r *dataset.Record) error {
+		f.unit, position = r.Unit, uint64(index)<<fileShift|uint64(r.Number)
+		switch write, skipped, err := d.mapper.Map(r); {
+		case err != nil:
+			return d.mappingFailed(r, err, reject)
+		case write == nil:
+			d.left.skip(skipped, d.describe(position))
+			failed = d.rejects.add(r)
+		default:
+			d.stored.reset(write)
+			for _, c := range d.indexes {
+				c.check(&d.stored, d.left.position)
+			}
+			failed = cmp.Or(d.store(write, yield), repeats.Add(write[1], position))
+		}
+		return failed
+	})
+	return cmp.Or(failed, err)
 }
 
 func (d *Dataset) store(write []string, yield func([]string) error) error {
@@ -201,6 +223,11 @@ func (d *Dataset) store(write []string, yield func([]string) error) error {
 	key, expireAt := write[1], ""
 	if ttl := d.options.TTL; ttl > 0 {
 		expireAt = strconv.FormatInt(d.left.clock().Add(ttl).UnixMilli(), 10)
+	}
+	if d.counter != nil && d.counter.inReply && d.left.Chunks && write[0] != "SET" {
+		yield = d.counter.replace
+	} else if err := d.counter.beforeWrite(key); err != nil {
+		return err
 	}
 	switch {
 	case write[0] == "SET" && expireAt != "":
@@ -235,6 +262,7 @@ func (d *Dataset) reportRepeats(repeats *mapping.Repeats) error {
 	count := int64(0)
 	err := repeats.Each(d.ctx, func(key string, first, again uint64) {
 		count++
+		d.counter.repeated(key)
 		earliest = append(earliest, repeat{key, first, again})
 		slices.SortFunc(earliest, func(a, b repeat) int { return cmp.Compare(a.again, b.again) })
 		earliest = earliest[:min(len(earliest), maxSamples)]

@@ -5,25 +5,63 @@ import (
 	"fmt"
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/indexdef"
-	"github.com/cairndb/cairn/cmd/cairn/internal/mapping"
 	"github.com/cairndb/cairn/engine/search/schema"
 	"github.com/cairndb/cairn/server/wire"
 )
 
-// PrepareDataset checks that the target is up, and creates the index unless dryRun is set. Queries
-// therefore see every key as soon as the load ends. An existing index is never replaced.
-func (l *Loader) PrepareDataset(d *Dataset, dryRun bool) error {
+// ReadIndexes checks that the target is up, and passes its search indexes to a dataset. They
+// determine the types of the columns, so this precedes Examine.
+func (l *Loader) ReadIndexes(d *Dataset) error {
 	if err := l.checkUp(l.ctx); err != nil {
 		return err
 	}
-	d.left.Chunks = l.ReplacesKeys()
-	call := func(args ...string) (wire.Value, error) { return l.call(0, 0, args...) }
-	create := d.Index()
-	if err := d.conformToIndexes(call); err != nil || create == nil {
+	// Examine can take longer than the target keeps an idle connection, so this one is not reused.
+	return withConn(l.ctx, l.endpoint, l.primary(0), func(conn *wire.Conn) error {
+		conn.Timeout = replyTimeout
+		list, err := conn.Do("FT._LIST")
+		names := list.Strings()
+		if wire.IsReply(list.Err(), "NOPERM") {
+			d.left.addRemark("note: the records are not checked against other search indexes, because the target denies FT._LIST", false)
+			if name := d.options.Mapping.Index; name != "" {
+				names = []string{name}
+			}
+		}
+		for i := 0; i < len(names) && err == nil; i++ {
+			err = d.readIndex(conn, names[i])
+		}
+		return err
+	})
+}
+
+func (d *Dataset) readIndex(conn *wire.Conn, name string) error {
+	info, err := conn.Do("FT.INFO", name)
+	if err != nil || info.IsError() && hasPrefixFold(info.Text, replyUnknownIndex) {
 		return err
 	}
-	old := &indexdef.Definition{Name: create[1]}
-	switch _, err := old.Fetch(call); {
+	s, err := indexdef.SchemaOf(info)
+	if err != nil {
+		d.left.addRemark(printable(fmt.Sprintf("note: the records are not checked against the index %s: %v", quoted(name), err)), false)
+		return nil
+	}
+	d.mapper.Conform(name, s)
+	check := newIndexCheck(name, s)
+	check.before, d.indexes = failureCount(info), append(d.indexes, check)
+	return nil
+}
+
+// PrepareDataset creates the index of an examined dataset, unless dryRun is set. Queries therefore
+// see every key as soon as the load ends. An existing index is never replaced.
+func (l *Loader) PrepareDataset(d *Dataset, dryRun bool) error {
+	d.left.Chunks, d.counter = l.ReplacesKeys(), newKeyCounter(l, dryRun)
+	create := d.Index()
+	if create == nil {
+		return nil
+	}
+	if s, err := schema.Parse(create[2:]); err == nil { // its fields fit all values, but not all sizes
+		d.indexes = append(d.indexes, &indexCheck{name: create[1], schema: s})
+	}
+	old := &indexdef.Definition{Name: create[1]} // another load may have created it since ReadIndexes
+	switch _, err := old.Fetch(l.callFirst); {
 	case err != nil:
 		return err
 	case old.Err == nil && !old.Matches(create[2:]):
@@ -31,27 +69,9 @@ func (l *Loader) PrepareDataset(d *Dataset, dryRun bool) error {
 	case old.Err == nil, dryRun:
 		return nil
 	}
-	v, err := call(create...)
+	v, err := l.callFirst(create...)
 	if err = cmp.Or(err, v.Err()); err != nil {
 		return fmt.Errorf("failed to create the index %s: %w", quoted(old.Name), err)
 	}
 	return nil
-}
-
-// conformToIndexes passes the target's indexes to the mapper, as far as the user may read them.
-func (d *Dataset) conformToIndexes(call indexdef.Call) error {
-	if d.mapper.As() != mapping.AsHash {
-		return nil
-	}
-	names, err := call("FT._LIST")
-	for _, name := range names.Strings() {
-		index := &indexdef.Definition{Name: name}
-		if _, err := index.Fetch(call); err != nil {
-			return err
-		}
-		if s, err := schema.Parse(index.Args); err == nil {
-			d.mapper.Conform(name, s)
-		}
-	}
-	return err
 }

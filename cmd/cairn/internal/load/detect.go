@@ -17,41 +17,6 @@ import (
 	"github.com/cairndb/cairn/engine/rdb"
 )
 
-// NoKeyError reports a file whose records do not name their keys. It can be loaded as a Dataset.
-type NoKeyError struct {
-	Name   string
-	Advice *mapping.Advice
-	Notes  []string // on how the file was interpreted
-	// MayBeCommands is set if the lines could also be meant as commands.
-	MayBeCommands bool
-}
-
-func (e *NoKeyError) Error() string {
-	text := e.Name + " needs --key, which names the key of each record; nothing was loaded"
-	if e.MayBeCommands {
-		text += " (to run its lines as commands, pass --commands)"
-	}
-	return text
-}
-
-// Advise returns a *NoKeyError for an ordinary file, or the reason why it cannot be read.
-func Advise(name string, in io.Reader, format dataset.Options) error {
-	e := &NoKeyError{Name: name}
-	format.Note = func(text string) {
-		if len(e.Notes) < maxProblems {
-			e.Notes = append(e.Notes, text)
-		}
-	}
-	if whole := restOfFile(in); whole != nil {
-		in = whole
-	}
-	var err error
-	if e.Advice, err = mapping.Advise(name, in, format); err != nil {
-		return nameFile(name, err)
-	}
-	return e
-}
-
 // nameFile prefixes an error, which may start with a position, with the name of its file.
 func nameFile(name string, err error) error {
 	switch {
@@ -91,9 +56,9 @@ func openRecords(name string, in io.Reader, left *LeftOut) (Records, error) {
 	switch head, _ := b.Peek(8); { // a short file yields fewer bytes
 	case rdb.IsFile(head):
 		return openSnapshot(name, in, b, left)
-	case dataset.IsParquet(head) && whole != nil:
+	case dataset.IsContainer(head) && whole != nil:
 		return nil, Advise(name, whole, dataset.Options{})
-	case dataset.IsParquet(head):
+	case dataset.IsContainer(head):
 		return nil, Advise(name, b, dataset.Options{})
 	}
 	each, err := openText(name, b, left)

@@ -306,6 +306,9 @@ func StandardInput(ctx context.Context, left *LeftOut) Records {
 	}
 }
 
+// ErrNoManifest reports a directory that can be loaded only as a Dataset.
+var ErrNoManifest = errors.New("a directory without an append-only manifest: specify a file instead")
+
 // findManifest returns the only manifest in dir, which is an appendonlydir or a Redis data
 // directory that contains one.
 func findManifest(dir string) (string, error) {
@@ -318,7 +321,7 @@ func findManifest(dir string) (string, error) {
 			return "", fmt.Errorf("%s has several manifests: specify one of %s", dir, strings.Join(found, ", "))
 		}
 	}
-	return "", fmt.Errorf("%s is a directory without an append-only manifest: specify a file instead", dir)
+	return "", fmt.Errorf("%s is %w", dir, ErrNoManifest)
 }
 
 // readManifest returns the files that a Redis 7 manifest lists, in replay order.

@@ -402,10 +402,11 @@ func (n *lane) finish(c *sentCommand, v wire.Value) {
 var errOvertaken = errors.New("the cluster changed during the load, which reordered the commands of a key: repeat the load")
 
 // overtakes reports whether the executed command c shares a key with an earlier, rejected command.
+// A late EXISTS affects only a keyCounter.
 func (n *lane) overtakes(c *sentCommand) bool {
 	keyIndexes := keysOf(c.args)
 	return slices.ContainsFunc(n.rejected, func(r sentCommand) bool {
-		return r.slot == c.slot && r.db == c.db && slices.ContainsFunc(keysOf(r.args), func(i int) bool {
+		return r.args[0] != "EXISTS" && r.slot == c.slot && r.db == c.db && slices.ContainsFunc(keysOf(r.args), func(i int) bool {
 			return slices.ContainsFunc(keyIndexes, func(j int) bool { return r.args[i] == c.args[j] })
 		})
 	})

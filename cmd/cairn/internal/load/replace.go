@@ -171,17 +171,20 @@ func describeRejection(key, why string) string {
 // ReplacesKeys reports whether all primaries support replaceCommand, and therefore also the chunks
 // of rdb.File.Chunks.
 func (l *Loader) ReplacesKeys() bool {
-	l.probeReplace.Do(func() {
-		l.replaces = !slices.ContainsFunc(l.Primaries(), func(addr string) bool {
-			supported := false
-			err := withConn(l.ctx, l.endpoint, addr, func(conn *wire.Conn) (err error) {
-				supported, err = supportsReplace(conn)
-				return err
-			})
-			return err != nil || !supported
-		})
-	})
+	l.probeReplace.Do(func() { l.replaces = l.allPrimaries(supportsReplace) })
 	return l.replaces
+}
+
+// allPrimaries reports whether every primary can be reached and passes a test.
+func (l *Loader) allPrimaries(test func(*wire.Conn) (bool, error)) bool {
+	return !slices.ContainsFunc(l.Primaries(), func(addr string) bool {
+		passed := false
+		err := withConn(l.ctx, l.endpoint, addr, func(conn *wire.Conn) (err error) {
+			passed, err = test(conn)
+			return err
+		})
+		return err != nil || !passed
+	})
 }
 
 // supportsReplace works even if the user may not run COMMAND: a node checks the number of arguments

@@ -50,7 +50,7 @@ func (v *valueParts) soleCommand() []string {
 // request returns the replaceCommand that applies the current part, and stores the result in the
 // staging key with the ID to, or for 0 in the key.
 func (v *valueParts) request(to int64) []string {
-	args := make([]string, 0, replaceHeader+len(v.part)+v.args)
+	args := make([]string, 0, replaceHeader+len(v.part)+v.args+1) // with space for existedOption
 	args = append(args, replaceCommand, v.key, strconv.FormatInt(v.id, 10), strconv.FormatInt(to, 10))
 	for _, command := range v.part {
 		args = append(append(args, strconv.Itoa(len(command))), command...)

@@ -3,7 +3,7 @@
 
 import { api, beacon, upload } from './api.js';
 import { el, plain, show } from './dom.js';
-import { bytes, many } from './format.js';
+import { bytes, count, many } from './format.js';
 import { jobList, planImport } from './jobs.js';
 import { cell } from './value.js';
 
@@ -13,6 +13,7 @@ const noHeader = -1;
 let parts;
 let showJobs;
 let file = null; // the upload's ID
+let suggested = null; // the key template that the console has filled in
 let uploading = new AbortController();
 let previewing = new AbortController();
 const types = new Map(); // the user's conversions, by column
@@ -32,7 +33,7 @@ export function open(section) {
   section.replaceChildren(el('h1', null, 'Import a file'),
     el('div', { class: 'card drop' }, picker,
       el('div', { class: 'row' }, el('button', { onclick: () => picker.click() }, 'Choose a file'),
-        el('span', { class: 'soft' }, 'or drop one here: CSV, TSV, JSON, JSON Lines or Parquet, also with gzip or zstd.')), parts.file),
+        el('span', { class: 'soft' }, 'or drop one here: CSV, TSV, JSON, JSON Lines, Parquet or Excel (.xlsx), also with gzip, zstd or zip.')), parts.file),
     parts.jobs, parts.mapping);
   addEventListener('pagehide', () => { if (file) beacon('import/discard', { id: file }); });
 }
@@ -49,11 +50,18 @@ function optionsForm() {
     await planImport(request());
     scrollTo(0, 0);
   };
-  parts.format = el('details', null, el('summary', { class: 'small' }, 'File format'), el('div', { class: 'find' },
+  // These options select other records, which need their own keys.
+  const oninput = ({ target }) => {
+    const { key } = parts.form.elements;
+    if (['sheet', 'member', 'records'].includes(target.name) && target.value && key.value === suggested) key.value = '';
+  };
+  parts.format = el('details', { oninput }, el('summary', { class: 'small' }, 'File format'), el('div', { class: 'find' },
     field('Separator', menu('separator', { detect: '', comma: ',', semicolon: ';', tab: '\t', 'vertical bar': '|', colon: ':', space: ' ' })),
-    field('Quotes', menu('quote', { double: '', backslash: 'backslash', none: 'none' })),
+    field('Quotes', menu('quote', { double: '', backslash: 'backslash', none: 'none', 'PostgreSQL text': 'postgres' })),
     field('Header line', input('header', 'a number, or none'), 'short'), field('Encoding', input('encoding', 'such as windows-1251'), 'short'),
-    field('JSON array', input('records', 'such as data.items'), 'short')));
+    field('JSON array', input('records', 'such as data.items'), 'short'), field('Null', input('null', 'such as NULL'), 'short'),
+    field('Sheet', input('sheet', 'a name or a number'), 'short'), field('Zip member', input('member', 'such as data.csv'), 'short'),
+    field('Language', input('language', 'such as german'), 'short')));
   return el('form', { class: 'card find options', onsubmit, oninput: () => refresh(typingPause) },
     field('Key', input('key'), 'grow'), field('Type', menu('as', { automatic: '', hash: 'hash', JSON: 'json', string: 'string' })),
     field('TTL', input('ttl', 'none, or such as 7d'), 'short'), field('Search index', input('index', 'none'), 'short'), parts.start,
@@ -111,7 +119,7 @@ async function refresh(delay) {
   const { advice, error } = preview;
   const { key, records } = parts.form.elements;
   if (advice && !key.value && document.activeElement !== key) {
-    key.value = advice.key;
+    key.value = suggested = advice.key;
     records.value ||= advice.records ?? '';
   }
   if (!advice || records.value) parts.format.open = true;
@@ -126,8 +134,9 @@ async function refresh(delay) {
     !error && [preview.index && el('div', { class: 'text' }, preview.index), preview.first?.map(previewKey)]);
 }
 
-function totals({ keys, skipped, partial }) {
-  return many(keys, 'key', 'keys') + (skipped ? `, ${many(skipped, 'record', 'records')} left out` : '') + (partial ? ' in the first part of the file' : '');
+function totals({ keys, skipped, partial, counts }) {
+  return many(keys, 'key', 'keys') + (counts ? ` (${count(counts.new)} new, ${count(counts.replaced)} replaced)` : '')
+    + (skipped ? `, ${many(skipped, 'record', 'records')} left out` : '') + (partial ? ' in the first part of the file' : '');
 }
 
 function drawColumns(found, choices) {

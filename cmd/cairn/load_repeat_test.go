@@ -1,0 +1,138 @@
+package main
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/cairndb/cairn/tools/testnode"
+)
+
+// loadInto returns a function that runs cairn load, and checks its exit code and output.
+func loadInto(t *testing.T, n *testnode.Node) func(code int, want string, args ...string) string {
+	return func(code int, want string, args ...string) string {
+		t.Helper()
+		got, stdout, stderr := runCommand(append([]string{"load", n.Addr()}, args...)...)
+		if got != code || !strings.Contains(stderr+stdout, want) {
+			t.Errorf("%q: got exit code %d, want %d and %q in:\n%s", args, got, code, want, stderr+stdout)
+		}
+		return stderr + stdout
+	}
+}
+
+func TestLoadCountsNewAndReplacedKeys(t *testing.T) {
+	testnode.Parallel(t)
+	target := testnode.StartCairn(t)
+	load, node := loadInto(t, target), dial(t, target)
+	first, second := saveData(t, "a.csv", "id,n\n1,a\n2,a\n"), saveData(t, "b.csv", "id,n\n2,b\n3,b\n3,c\n2,c\n4,c\n")
+	for _, rule := range []string{"+command", "-command"} { // the second hides the option EXISTED
+		mustReply(t, node, "ACL", "SETUSER", "default", rule)
+		for _, as := range []string{"hash", "json", "string"} {
+			key := "--key=" + as + rule + ":#{id}"
+			load(exitOK, ": 2 new, 0 replaced", first, key)
+			load(exitOK, ": 2 new, 1 replaced", second, key, "--as", as, "--partial", "--dry-run")
+			load(exitOK, ": 2 new, 1 replaced", second, key, "--as", as, "--partial", "--ttl", "1h")
+		}
+	}
+	load(exitOK, `"replaced": 0`, first, "--key", "k:#{id}", "--json")
+	mustReply(t, node, "ACL", "SETUSER", "default", "-exists")
+	load(exitOK, target.Addr()+"\n", first, "--key", "k:#{id}")
+	mustReply(t, node, "ACL", "SETUSER", "default", "+command")
+	load(exitOK, ": 0 new, 2 replaced", first, "--key", "k:#{id}")
+}
+
+func TestSuggestedKeysReplaceNothing(t *testing.T) {
+	testnode.Parallel(t)
+	target := testnode.StartCairn(t)
+	load := loadInto(t, target)
+	suggest := func(path string) string {
+		return regexp.MustCompile(`--key '(.*)'`).FindStringSubmatch(load(exitFailure, "needs --key", path))[1]
+	}
+	a, b := saveData(t, "sales.csv", "item,n\nx,1\nx,2\n"), saveData(t, "sales.csv", "item,n\nx,1\nx,3\n")
+	if key := suggest(a); key == suggest(b) || key != suggest(a) {
+		t.Errorf("the numbered key %s does not depend on the content alone", key)
+	}
+	for i := range 3 {
+		if i == 2 {
+			mustReply(t, dial(t, target), "ACL", "SETUSER", "default", "-scan")
+		}
+		path := saveData(t, "users.csv", fmt.Sprintf("id,n\n1,%d\n", i))
+		load(exitOK, "1 new, 0 replaced", path, "--key", suggest(path))
+	}
+	dir := filepath.Dir(saveData(t, "a.csv", "id,n\n1,a\n"))
+	if err := os.Rename(saveData(t, "b.csv", "id,n\n1,b\n"), filepath.Join(dir, "b.csv")); err != nil {
+		t.Fatal(err)
+	}
+	load(exitOK, "2 new, 0 replaced", dir, "--key", suggest(dir))
+}
+
+func TestLoadReportsIndexFailures(t *testing.T) {
+	testnode.Parallel(t)
+	target := testnode.StartCairn(t, "--total-memory", "128mb")
+	load, node := loadInto(t, target), dial(t, target)
+	path := saveData(t, "a.jsonl", `{"id":1,"n":1,"g":"1,2","v":[1,2]}
+{"id":2,"n":"many"}
+{"id":3,"g":"500,2"}
+{"id":4,"v":[1,2,3]}
+{"id":5,"n":"filtered"}
+{"id":6,"n":"few","g":"x"}
+`)
+	for as, root := range map[string]string{"hash": "", "json": "$."} {
+		mustReply(t, node, strings.Fields(fmt.Sprintf("FT.CREATE %s ON %[1]s PREFIX 1 %[1]s: FILTER @id!=5 SCHEMA %sid AS id NUMERIC %[2]sn AS n NUMERIC "+
+			"%[2]sg AS g GEO %[2]sv AS v VECTOR FLAT 6 TYPE FLOAT32 DIM 2 DISTANCE_METRIC L2", as, root))...)
+		load(exitOK, "0 replaced\n", path, "--as", as, "--key", "other-"+as+":#{id}")
+		load(exitOK, `rejects 2 records because of the field "n"`, path, "--as", as, "--key", as+":#{id}", "--dry-run")
+		load(exitOK, "; 4 indexing failures", path, "--as", as, "--key", as+":#{id}")
+		if n := mustReply(t, node, "FT.INFO", as).Field("num_docs").Int(); n != 1 {
+			t.Errorf("%s: the index has %d documents, want 1", as, n)
+		}
+	}
+	words := []byte("id,text\n1,")
+	for i := range 300_000 {
+		words = fmt.Appendf(words, "w%d ", i)
+	}
+	load(exitOK, "total-memory allows", saveData(t, "b.csv", string(words)), "--key", "long:#{id}", "--index", "long", "--type", "text=text")
+}
+
+func TestLoadSavesRejects(t *testing.T) {
+	testnode.Parallel(t)
+	target := testnode.StartCairn(t)
+	load := loadInto(t, target)
+	const header, bad = "id;n\r\n", "2;1;extra\r\n3;\"many\"\r\n;4\r\n"
+	const table = header + "1;1\r\n" + bad + "5;5\r\n"
+	path, rejects, link := saveData(t, "a.csv", table), saveData(t, "rejects.csv", table+table), filepath.Join(t.TempDir(), "link")
+	has := func(path, want string) {
+		t.Helper()
+		if got, err := os.ReadFile(path); err != nil || string(got) != want {
+			t.Errorf("%s has %q, %v; want %q", path, got, err, want)
+		}
+	}
+	const key = "--key=k:#{id}"
+	if err := errors.Join(os.Symlink(path, link), os.Link(path, link+"2")); err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range []string{path, link, link + "2"} {
+		load(exitFailure, "would change an input", path, key, "--rejects", name)
+	}
+	load(exitFailure, "would change an input", filepath.Dir(path), key, "--rejects", path+".new")
+	load(exitFailure, "no such file", path, key, "--rejects", link+"3/a")
+	load(exitUsage, "requires a file", path, key, "--rejects=-")
+	load(exitFailure, "all records are malformed", saveData(t, "b.csv", header+"1;x\r\n"), key, "--rejects", rejects, "--type", "n=number")
+	has(path, table)
+	has(rejects, table+table)
+
+	load(exitFailure, "2 new, 0 replaced", path, key, "--rejects", rejects, "--type", "n=number")
+	has(rejects, header+bad)
+	code, stdout, _ := runCommand("load", target.Addr(), path, key, "--rejects", rejects, "--partial", "--json")
+	var report loadReport
+	if err := json.Unmarshal([]byte(stdout), &report); err != nil || code != exitOK || report.Rejected != 2 {
+		t.Errorf("got exit code %d, %s, %v", code, stdout, err)
+	}
+	load(exitOK, "1 key loaded", saveData(t, "c.csv", header+"1;1\r\n"), key, "--rejects", rejects)
+	has(rejects, "")
+}
