@@ -9,7 +9,6 @@ import (
 	"os/signal"
 	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 	"syscall"
 
@@ -26,13 +25,14 @@ type exportCmd struct {
 	target `embed:""`
 	Match  string `default:"*" placeholder:"PATTERN" help:"Export the keys that match this glob pattern, such as 'user:*' (default: all keys)."`
 	DB     []int  `name:"db" placeholder:"N" help:"Export only this database (default: all). Repeatable."`
-	Format string `placeholder:"jsonl|csv" help:"The format (default: csv if the file's name ends in .csv, otherwise jsonl)."`
+	Format string `placeholder:"jsonl|csv|parquet" help:"The format (default: from the file's name; otherwise jsonl, or csv with --table)."`
 	Output string `short:"o" aliases:"out" placeholder:"FILE" type:"path" help:"Write to this file instead of standard output. It is replaced only when the export has finished."`
 	At     string `placeholder:"TIME" help:"Export from the backup, as of this time or named backup."`
 	Rate   *int64 `placeholder:"KEYS" help:"Examine at most this many keys per second on each node; 0 for no limit (default: 1000000)."`
 
 	Indexes string `placeholder:"FILE" type:"path" help:"Also write the definitions of search indexes to this file, as commands for cairn load."`
 
+	tableFlags   `embed:""`
 	changeFlags  `embed:""`
 	passwordFlag `embed:""`
 	backupFlags  `embed:""`
@@ -40,12 +40,16 @@ type exportCmd struct {
 
 // Help is shown by "cairn export --help".
 func (exportCmd) Help() string {
-	return `Each key becomes one line, with its type, value, expiry and database; a large value continues over several lines. cairn load reads both formats back. CSV cells that a spreadsheet would run as formulas get a leading apostrophe, which cairn load removes.
+	return `Each key becomes one line, with its type, value, expiry and database; a large value continues over several lines. cairn load reads this back, as JSON Lines or CSV. CSV cells that a spreadsheet would run as formulas get a leading apostrophe, which cairn load removes.
+
+With --table, or in Parquet, each hash or JSON object becomes a row, with a column for each field. Matching keys of other types are counted, and the exit code is 1 unless you pass --partial. For exact values in programs such as DuckDB, write Parquet, or CSV with --verbatim.
 
 A live export is throttled, and continues across failovers and slot moves. It is not a snapshot: each key is as it was at some time during the export. For a consistent export, use --at. The exit code is 1 if the user may not read all matching keys, or if a value above 8 MiB changed while it was read. If the keys go to standard output, --json prints its summary to standard error.
 
   cairn export 7000 --match 'user:*'
-  cairn export 7000 --match 'user:*' -o users.csv
+  cairn export 7000 --match 'user:*' -o users.jsonl
+  cairn export 7000 --match 'product:*' --table -o products.csv
+  cairn export 7000 --match 'product:*' -o products.parquet
   cairn export 7000 --match 'order:*' --at '1h ago' -o orders.jsonl
   cairn export 7000 --match 'user:*' | cairn load 10.0.0.9:6379`
 }
@@ -63,7 +67,7 @@ type exportReport struct {
 }
 
 func (c *exportCmd) Run(out *output, access *accessFlags) error {
-	o, err := c.options()
+	o, err := c.options(out)
 	if err != nil {
 		return err
 	}
@@ -116,27 +120,23 @@ func (c *exportCmd) replacesData() bool {
 
 func (c *exportCmd) fromBackup() bool { return c.At != "" || c.BackupURL != "" || isBackupURL(c.Addr) }
 
-func (c *exportCmd) options() (export.Options, error) {
+func (c *exportCmd) options(out *output) (o export.Options, err error) {
 	if c.Output == "-" {
 		c.Output = ""
 	}
-	o := export.Options{Match: c.Match, Databases: c.DB, Format: record.Format(strings.ToLower(c.Format)), Definitions: c.Indexes != ""}
-	switch {
-	case o.Format == "" && strings.EqualFold(filepath.Ext(c.Output), ".csv"):
-		o.Format = record.CSV
-	case o.Format == "", o.Format == "json", o.Format == "ndjson":
-		o.Format = record.JSONL
-	case o.Format != record.JSONL && o.Format != record.CSV:
-		return o, usageError("--format %s: expected jsonl or csv", c.Format)
+	o = export.Options{Match: c.Match, Databases: c.DB, Definitions: c.Indexes != "", Partial: c.Partial}
+	if o.Format, err = c.format(out); err != nil {
+		return o, err
+	}
+	if o.Table, err = c.tableOptions(o.Format, c.toTerminal(out)); err != nil {
+		return o, err
 	}
 	switch {
 	case slices.ContainsFunc(c.DB, func(db int) bool { return db < 0 }):
 		return o, usageError("--db: a database number cannot be negative")
-	case slices.Contains([]string{".gz", ".zst", ".bz2", ".xz", ".zip"}, strings.ToLower(filepath.Ext(c.Output))):
-		return o, usageError("--output %s: the export is not compressed; omit --output and pipe it to a program such as gzip", c.Output)
 	case c.Indexes == "-", c.Indexes != "" && filepath.Clean(c.Indexes) == filepath.Clean(c.Output):
 		return o, usageError("--indexes %s: the definitions need a file of their own", c.Indexes)
-	case !c.fromBackup() && (len(c.Branch) > 0 || c.Scratch != ""):
+	case !c.fromBackup() && (len(c.Branch) > 0 || c.Scratch != "" && o.Table == nil):
 		return o, usageError("--branch and --scratch require --at")
 	case c.Rate == nil:
 	case *c.Rate < 0:
@@ -252,13 +252,27 @@ func (c *exportCmd) showProgress(out *output, o *export.Options) (end func()) {
 	return end
 }
 
-func (c *exportCmd) print(out *output, r *exportReport) error {
+func (c *exportCmd) printNotes(out *output, r *exportReport) {
 	for _, key := range r.Changed {
 		fmt.Fprintf(out.stderr, "warning: the large key %s changed while it was read\n", textfile.Quote(string(key)))
 	}
-	if len(r.Indexes) > 0 && !c.JSON {
-		fmt.Fprintf(out.stderr, "note: the export has only keys; --indexes FILE also writes the search indexes %s\n", indexdef.Names(r.Definitions))
+	var notes []string
+	switch {
+	case c.JSON:
+	case r.Table != nil:
+		if notes = r.Table.Notes; c.Partial && len(r.Omitted) > 0 {
+			notes = append(notes, r.Omissions())
+		}
+	case len(r.Indexes) > 0:
+		notes = append(notes, "the export has only keys; --indexes FILE also writes the search indexes "+indexdef.Names(r.Definitions))
 	}
+	for _, note := range notes {
+		fmt.Fprintln(out.stderr, "note:", note)
+	}
+}
+
+func (c *exportCmd) print(out *output, r *exportReport) error {
+	c.printNotes(out, r)
 	summary := *out
 	if c.Output == "" && !c.DryRun {
 		summary.stdout = out.stderr
@@ -271,6 +285,9 @@ func (c *exportCmd) print(out *output, r *exportReport) error {
 		verb = "Would export"
 	}
 	text := fmt.Sprintf("%s %s (%s)", verb, human.Count(r.Keys, "key", "keys"), human.Bytes(r.Bytes))
+	if r.Table != nil {
+		text += " in " + human.Count(len(r.Table.Columns), "column", "columns")
+	}
 	if r.At != "" {
 		text += " as of " + r.At
 	}
@@ -280,7 +297,7 @@ func (c *exportCmd) print(out *output, r *exportReport) error {
 	if c.Indexes != "" {
 		text += fmt.Sprintf(", and %s to %s", human.Count(len(r.Definitions), "search index", "search indexes"), c.Indexes)
 	}
-	if r.Keys == 0 && r.Incomplete() == nil {
+	if r.Keys == 0 && len(r.Omitted) == 0 && r.Incomplete() == nil {
 		text += fmt.Sprintf(": no key matches %s", textfile.Quote(c.Match))
 		if len(c.DB) > 0 {
 			text += " in the databases of --db"

@@ -1,5 +1,6 @@
-// Package export writes the keys that match a pattern as JSON Lines or CSV, from a running node or
-// cluster (Live) or from the stores of a backup (Stores). Package record defines the formats.
+// Package export writes the keys that match a pattern, from a running node or cluster (Live) or
+// from the stores of a backup (Stores). Package record defines the formats that hold every type,
+// and package table those with a column for each field.
 //
 // All sources pass a value's contents to a record.Builder, so memory does not depend on the size of
 // a value. The package prints nothing.
@@ -7,12 +8,14 @@ package export
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"io"
 	"slices"
 	"strings"
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/export/record"
+	"github.com/cairndb/cairn/cmd/cairn/internal/export/table"
 	"github.com/cairndb/cairn/cmd/cairn/internal/indexdef"
 	"github.com/cairndb/cairn/cmd/cairn/internal/keytool"
 )
@@ -22,6 +25,10 @@ type Options struct {
 	Match     string        // a glob pattern
 	Databases []int         // nil for all
 	Format    record.Format // JSON Lines if empty
+	// Table, if set, selects a table. Format must then be CSV or Parquet.
+	Table *table.Options
+	// Partial makes a table complete even if it omits keys of other types.
+	Partial bool
 	// Definitions requests complete Result.Definitions. The export fails if it cannot read them.
 	Definitions bool
 	// Rate limits the keys that a live export examines per second on each node. 0 selects
@@ -55,6 +62,13 @@ type Result struct {
 	Indexes []Index `json:"omitted_indexes,omitempty"`
 	// Definitions describes these indexes. Without Options.Definitions, it may have only their names.
 	Definitions []indexdef.Definition `json:"-"`
+	// Table is set if a table has been written.
+	Table *table.Summary `json:"table,omitempty"`
+	// Omitted counts the matching keys that cannot be rows of a table, by type.
+	Omitted map[string]int64 `json:"omitted_keys,omitempty"`
+
+	firstOmitted string
+	partial      bool
 }
 
 // Index names a search index.
@@ -75,6 +89,9 @@ func (r *Result) Incomplete() error {
 	if len(r.Changed) > 0 {
 		causes = append(causes, "large values changed while they were read, and may be inconsistent (--at exports consistent values)")
 	}
+	if len(r.Omitted) > 0 && !r.partial {
+		causes = append(causes, r.Omissions()+" (narrow --match, or pass --partial)")
+	}
 	if causes == nil {
 		return nil
 	}
@@ -86,13 +103,29 @@ const maxChanged = 100
 // sink writes and counts the records of an export.
 type sink struct {
 	Options
-	w      *record.Writer
+	w      *record.Writer // nil for a table
+	table  *table.Table
 	result Result
 }
 
-func newSink(o Options, out io.Writer) *sink {
+// run calls read with a sink, and then ends the output.
+func run(ctx context.Context, o Options, out io.Writer, read func(*sink) error) (_ Result, err error) {
 	o.Format = cmp.Or(o.Format, record.JSONL)
-	return &sink{Options: o, w: record.NewWriter(out, o.Format)}
+	s := &sink{Options: o, result: Result{partial: o.Partial}}
+	if o.Table == nil {
+		s.w = record.NewWriter(out, o.Format)
+		return s.finish(read(s))
+	}
+	if s.table, err = table.New(*o.Table); err != nil {
+		return s.result, err
+	}
+	defer s.table.Close()
+	if err := read(s); err != nil {
+		return s.result, err
+	}
+	summary, err := s.table.Write(ctx, o.Format, out)
+	s.result.Table, s.result.Bytes = &summary, summary.Bytes
+	return s.result, err
 }
 
 func (s *sink) addIndexes(all []indexdef.Definition) {
@@ -101,14 +134,26 @@ func (s *sink) addIndexes(all []indexdef.Definition) {
 		if !s.hasDatabase(d.DB) || slices.ContainsFunc(s.result.Definitions, d.SameName) {
 			continue
 		}
+		if s.table != nil {
+			s.table.AddIndex(d.DB, d.Args)
+		}
 		if s.result.Definitions = append(s.result.Definitions, *d); !s.Definitions {
 			s.result.Indexes = append(s.result.Indexes, Index{d.DB, record.Name(d.Name)})
 		}
 	}
 }
 
-func (s *sink) emit(r *record.Record) error {
-	if err := s.w.Write(r); err != nil || r.More {
+func (s *sink) emit(r *record.Record) (err error) {
+	switch {
+	case s.table == nil:
+		err = s.w.Write(r)
+	case table.IsRow(r):
+		err = s.table.Add(r)
+	case !r.More:
+		s.result.omit(r.Key, r.Type)
+		return nil
+	}
+	if err != nil || r.More {
 		return err
 	}
 	if s.result.Keys++; s.Progress != nil {

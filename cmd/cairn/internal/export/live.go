@@ -41,28 +41,31 @@ func Live(ctx context.Context, e wire.Endpoint, o Options, out io.Writer) (Resul
 	if err := remote.With(ctx, e.Dial, e.Addr, func(conn *wire.Conn) error { return checkSynced(conn, e.Addr) }); err != nil {
 		return Result{}, err
 	}
-	s := newSink(o, out)
+	return run(ctx, o, out, func(s *sink) error { return s.scan(ctx, e, client) })
+}
+
+func (s *sink) scan(ctx context.Context, e wire.Endpoint, client *keytool.Client) (err error) {
 	// Requested databases are not filtered, so that a missing or forbidden one is an error.
-	dbs := slices.Compact(slices.Sorted(slices.Values(o.Databases)))
+	dbs := slices.Compact(slices.Sorted(slices.Values(s.Databases)))
 	if len(dbs) == 0 {
 		if dbs, s.result.DeniedDatabases, err = client.Databases(ctx); err != nil {
-			return Result{}, err
+			return err
 		}
 	}
-	// Without Options.Definitions, the indexes are only named in a note, so a failure to read them
-	// must not fail the export.
-	if err := remote.With(ctx, e.Dial, e.Addr, s.readIndexes); err != nil && o.Definitions {
-		return Result{}, fmt.Errorf("reading the search indexes: %w", err)
+	// Without Options.Definitions, the indexes only supply a note and the types of columns, so a
+	// failure to read them must not fail the export.
+	if err := remote.With(ctx, e.Dial, e.Addr, s.readIndexes); err != nil && s.Definitions {
+		return fmt.Errorf("reading the search indexes: %w", err)
 	}
-	r := newLiveReader(client, s.Format, o.Rate >= 0, s.emit)
+	r := newLiveReader(client, s.Format, s.Rate >= 0, s.emit)
 	for _, db := range dbs {
-		selection := keytool.Selection{DB: db, Match: o.Match, Rate: max(cmp.Or(o.Rate, keytool.DefaultRate), 0)}
-		if o.Scanned != nil {
-			selection.Progress = func(done, total int64) { o.Scanned(db, done, total) }
+		selection := keytool.Selection{DB: db, Match: s.Match, Rate: max(cmp.Or(s.Rate, keytool.DefaultRate), 0)}
+		if s.Scanned != nil {
+			selection.Progress = func(done, total int64) { s.Scanned(db, done, total) }
 		}
 		denied, err := client.Scan(ctx, keytool.ScanOptions{Selection: selection, Payloads: true}, func(b keytool.Batch) error {
 			for _, k := range b.Keys {
-				if keys.IsStaging(k.Name) {
+				if keys.IsStaging(k.Name) || s.skips(k.Name, k.Type) {
 					continue
 				}
 				if err := r.key(ctx, db, k); err != nil {
@@ -73,10 +76,10 @@ func Live(ctx context.Context, e wire.Endpoint, o Options, out io.Writer) (Resul
 		})
 		s.result.Denied += denied
 		if s.result.Changed = r.changed; err != nil {
-			return s.finish(err)
+			return err
 		}
 	}
-	return s.finish(nil)
+	return nil
 }
 
 // checkSynced rejects a standalone replica that has yet to receive its primary's data. Its export
@@ -97,11 +100,12 @@ func checkSynced(conn *wire.Conn, addr string) error {
 
 // readIndexes adds the indexes that the user can see.
 func (s *sink) readIndexes(conn *wire.Conn) error {
-	listed, err := indexdef.List(conn)
-	if s.addIndexes(listed); err != nil || !s.Definitions {
+	all, err := indexdef.List(conn)
+	all = slices.DeleteFunc(all, func(d indexdef.Definition) bool { return !s.hasDatabase(d.DB) })
+	defer s.addIndexes(all) // with as much of each definition as could be read
+	if err != nil || !s.Definitions && s.table == nil {
 		return err
 	}
-	all := s.result.Definitions
 	listsAliases, err := indexdef.FetchAll(conn, all)
 	if err != nil {
 		return err

@@ -31,23 +31,26 @@ func Stores(ctx context.Context, shards []Shard, o Options, out io.Writer) (Resu
 			return Result{}, fmt.Errorf("database %d does not exist: the last is %d", slices.Max(o.Databases), n-1)
 		}
 	}
-	s := newSink(o, out)
+	return run(ctx, o, out, func(s *sink) error { return s.shards(ctx, shards) })
+}
+
+func (s *sink) shards(ctx context.Context, shards []Shard) error {
 	for _, shard := range shards {
 		indexes, err := indexdef.FromStore(shard.Store)
 		if err != nil {
-			return s.finish(err)
+			return err
 		}
 		s.addIndexes(indexes)
 		for db := range shard.Store.Databases() {
-			if !o.hasDatabase(db) || shard.Store.DBCounts(shard.Store.DB(db)).Keys == 0 {
+			if !s.hasDatabase(db) || shard.Store.DBCounts(shard.Store.DB(db)).Keys == 0 {
 				continue
 			}
 			if err := s.database(ctx, shard, db); err != nil {
-				return s.finish(err)
+				return err
 			}
 		}
 	}
-	return s.finish(nil)
+	return nil
 }
 
 func (s *sink) database(ctx context.Context, shard Shard, db int) (err error) {
@@ -61,8 +64,9 @@ func (s *sink) database(ctx context.Context, shard Shard, db int) (err error) {
 	}
 	var names []string
 	for cursor := uint64(0); ctx.Err() == nil; names = names[:0] {
-		cursor, err = shard.Store.Scan(nil, shard.Store.DB(db), cursor, batch, -1, func(name []byte, _ engine.Record) {
-			if pattern.Match(name) && !keys.IsStaging(name) && (shard.Slots == nil || shard.Slots.Has(keys.Slot(name))) {
+		cursor, err = shard.Store.Scan(nil, shard.Store.DB(db), cursor, batch, -1, func(name []byte, rec engine.Record) {
+			if pattern.Match(name) && !keys.IsStaging(name) && (shard.Slots == nil || shard.Slots.Has(keys.Slot(name))) &&
+				!s.skips(string(name), types.TypeName(rec.Type)) {
 				names = append(names, string(name))
 			}
 		})

@@ -77,6 +77,26 @@ func (b *Builder) splitDocument() error {
 	return err
 }
 
+// JoinDocument merges a part from a Builder into text, which is the result for the previous part.
+// The first part overwrites text.
+func (r *Record) JoinDocument(text []byte) []byte {
+	if r.Continues == 0 {
+		return append(text[:0], r.Text...)
+	}
+	at := 0
+	for open, inString := 0, false; open < r.Continues; at++ {
+		switch c := r.Text[at]; {
+		case c == '\\':
+			at++
+		case c == '"':
+			inString = !inString
+		case !inString && (c == '[' || c == '{'):
+			open++
+		}
+	}
+	return append(append(text[:len(text)-r.Continues], ','), r.Text[at:]...)
+}
+
 // appendDocument appends compact JSON with its control characters escaped. They can only be inside
 // strings.
 func appendDocument(dst []byte, text string) []byte {

@@ -22,6 +22,8 @@ type Format string
 const (
 	JSONL Format = "jsonl"
 	CSV   Format = "csv"
+	// Parquet is written only by package table.
+	Parquet Format = "parquet"
 )
 
 // The names of the types that have a readable form, as TYPE returns them.

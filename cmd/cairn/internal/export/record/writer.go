@@ -96,13 +96,13 @@ func (w *Writer) finish(end string) error {
 
 func (w *Writer) appendRow(dst []byte, r *Record) []byte {
 	key, value, encodings := r.Key, r.Text, ""
-	if key == "" || !isCellText(key) { // an empty cell would look like a missing key
+	if key == "" || !IsCellText(key) { // an empty cell would look like a missing key
 		key, encodings = base64.StdEncoding.EncodeToString([]byte(key)), `,"key_encoding":"base64"`
 	}
 	if r.Type != TypeString && r.Dump == "" {
 		w.scratch = r.appendValue(w.scratch[:0])
 		value = string(w.scratch)
-	} else if !isCellText(value) {
+	} else if !IsCellText(value) {
 		value, encodings = base64.StdEncoding.EncodeToString([]byte(value)), encodings+`,"value_encoding":"base64"`
 	}
 	for _, cell := range []string{key, r.Type, value} {
@@ -119,16 +119,19 @@ func (w *Writer) appendRow(dst []byte, r *Record) []byte {
 	return append(dst, '\n')
 }
 
-// isCellText reports whether s survives in a cell. Carriage returns do not, because programs
+// IsCellText reports whether s survives in a cell. Carriage returns do not, because programs
 // convert line ends.
-func isCellText(s string) bool {
+func IsCellText(s string) bool {
 	return isText(s) && !strings.ContainsFunc(s, func(r rune) bool { return r != '\n' && r != '\t' && isControl(r) })
 }
 
 // needsGuard reports whether a cell needs a leading apostrophe: because a spreadsheet could run it
 // as a formula, or because it looks like a cell that already has such an apostrophe.
-func needsGuard(s string) bool {
-	for _, r := range strings.TrimLeft(s, "'") {
+func needsGuard(s string) bool { return StartsFormula(strings.TrimLeft(s, "'")) }
+
+// StartsFormula reports whether a spreadsheet could evaluate a cell.
+func StartsFormula(s string) bool {
+	for _, r := range s {
 		if strings.ContainsRune("=+-@\t\r\n＝＋－＠", r) {
 			return true
 		}

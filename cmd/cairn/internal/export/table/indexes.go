@@ -1,0 +1,77 @@
+package table
+
+import (
+	"encoding/binary"
+	"math"
+	"strconv"
+
+	"github.com/cairndb/cairn/cmd/cairn/internal/export/record"
+	"github.com/cairndb/cairn/engine/json"
+	"github.com/cairndb/cairn/engine/search/schema"
+	"github.com/cairndb/cairn/engine/search/vector"
+)
+
+// index has the numeric and vector fields of a search index. It is the only record of their types,
+// because a hash stores bytes.
+type index struct {
+	*schema.Schema
+	fields map[string]*schema.Field
+}
+
+// AddIndex declares a search index, by the arguments that follow its name in FT.CREATE. It ignores
+// a definition that it cannot parse.
+func (t *Table) AddIndex(db int, args []string) {
+	s, err := schema.Parse(args)
+	if err != nil || s.On != schema.OnHash {
+		return
+	}
+	x := index{s, map[string]*schema.Field{}}
+	for i := range s.Fields {
+		if f := &s.Fields[i]; f.Type == schema.Numeric || f.Type == schema.Vector {
+			x.fields[f.Identifier] = f
+		}
+	}
+	t.indexes[db] = append(t.indexes[db], x)
+}
+
+func (t *Table) indexesOf(r *record.Record) (covering []index) {
+	for _, x := range t.indexes[r.DB] {
+		if x.Covers([]byte(r.Key)) {
+			covering = append(covering, x)
+		}
+	}
+	return covering
+}
+
+func hashValue(indexes []index, e record.Element) value {
+	for _, x := range indexes {
+		switch f := x.fields[e.Name]; {
+		case f == nil:
+		case f.Type == schema.Numeric:
+			return value{kindNumeric, e.Value}
+		case len(e.Value) == f.Vector.Dim*f.Vector.Type.Size():
+			if v, ok := vectorValue(f.Vector.Type, []byte(e.Value)); ok {
+				return v
+			}
+		}
+	}
+	return value{kindCell, e.Value}
+}
+
+// vectorValue converts a binary vector to an array. It fails if an element is not finite.
+func vectorValue(typ vector.Type, blob []byte) (v value, ok bool) {
+	elements, err := vector.Decode(nil, typ, blob)
+	if err != nil {
+		return v, false
+	}
+	var text []byte
+	for i, x := range elements {
+		if text = append(text, ','); typ == vector.Float64 { // Decode has rounded it
+			v.kind, text = kindArray, json.AppendFloat(text, math.Float64frombits(binary.LittleEndian.Uint64(blob[8*i:])))
+		} else {
+			v.kind, text = kindVector, strconv.AppendFloat(text, float64(x), 'g', -1, 32)
+		}
+	}
+	v.text = "[" + string(text[1:]) + "]"
+	return v, true
+}

@@ -1,0 +1,43 @@
+package table
+
+import (
+	"strings"
+	"unicode/utf8"
+
+	"github.com/parquet-go/parquet-go"
+)
+
+// hasStatistics reports whether a column's smallest and largest values are written. longest is the
+// size of its longest value in bytes.
+func hasStatistics(t parquet.Type, longest int) bool {
+	switch t.Kind() {
+	case parquet.FixedLenByteArray: // parquet-go sorts negative decimals after positive ones
+		return false
+	case parquet.ByteArray: // the footer stays in memory, with both values for each row group
+		return longest <= 4096
+	}
+	return true
+}
+
+// unboundedType is a type whose page index has the widest bounds. SkipPageBounds alone would
+// declare all values empty, and readers that use the index would skip matching rows.
+type unboundedType struct{ parquet.Type }
+
+func (t unboundedType) NewColumnIndexer(int) parquet.ColumnIndexer {
+	low, high := "", strings.Repeat(string(utf8.MaxRune), 4)
+	if t.Kind() == parquet.FixedLenByteArray {
+		low, high = "\x80"+strings.Repeat("\x00", t.Length()-1), "\x7f"+strings.Repeat("\xff", t.Length()-1)
+	} else if t.LogicalType() == nil {
+		high = strings.Repeat("\xff", 256)
+	}
+	return unboundedIndexer{t.Type.NewColumnIndexer(len(high)), t.Kind().Value([]byte(low)), t.Kind().Value([]byte(high))}
+}
+
+type unboundedIndexer struct {
+	parquet.ColumnIndexer
+	low, high parquet.Value
+}
+
+func (x unboundedIndexer) IndexPage(values, nulls int64, _, _ parquet.Value) {
+	x.ColumnIndexer.IndexPage(values, nulls, x.low, x.high)
+}

@@ -1,0 +1,93 @@
+package table
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/tidwall/gjson"
+
+	"github.com/cairndb/cairn/engine/json"
+)
+
+// kind is the type that the database has for a value.
+type kind uint8
+
+const (
+	kindNull     kind = iota // also a missing field
+	kindCell                 // a field of a hash, which can represent any type
+	kindString               // a JSON string, which can represent a date or a time
+	kindVerbatim             // text that is never converted
+	kindNumeric              // a field of a hash that an index reads as a number
+	kindBool
+	kindNumber
+	kindFloat32 // an element of a vector
+	kindArray
+	kindVector // an array of kindFloat32
+	kindObject
+)
+
+// value is a field, or a value inside one. Its text is JSON from kindBool on.
+type value struct {
+	kind kind
+	text string
+}
+
+func valueOf(v gjson.Result) value {
+	switch {
+	case v.Type == gjson.Null:
+		return value{}
+	case v.Type == gjson.String:
+		return value{kindString, v.Str}
+	case v.Type == gjson.Number:
+		return value{kindNumber, v.Raw}
+	case v.IsBool():
+		return value{kindBool, v.Raw}
+	case v.IsArray():
+		return value{kindArray, v.Raw}
+	}
+	return value{kindObject, v.Raw}
+}
+
+// children iterates over the members or elements of a value whose text is an object or an array.
+func (v value) children(yield func(name string, child value) bool) {
+	gjson.Parse(v.text).ForEach(func(name, item gjson.Result) bool {
+		child := valueOf(item)
+		if v.kind == kindVector {
+			child.kind = kindFloat32
+		}
+		return yield(name.Str, child)
+	})
+}
+
+// isContainer reports whether v is an array or an object. A field of a hash must have the compact
+// form that cairn load stores, so that nothing but its structure is information.
+func (v value) isContainer() bool {
+	if v.kind != kindCell || v.text == "" || v.text[0] != '[' && v.text[0] != '{' {
+		return v.kind >= kindArray
+	}
+	if _, err := json.Parse([]byte(v.text)); err != nil {
+		return false
+	}
+	return len(gjson.Get(v.text, "@ugly").Raw) == len(v.text)
+}
+
+func (v value) json() []byte {
+	if v.kind < kindBool {
+		return json.AppendQuoted(nil, []byte(v.text))
+	}
+	return []byte(v.text)
+}
+
+// escapeBinary returns bytes in the notation that DuckDB casts to a BLOB. Characters that can
+// start a formula are escaped at the start, so the result never needs an apostrophe.
+func escapeBinary(s string) string {
+	out := make([]byte, 0, len(s))
+	for i := range len(s) {
+		if c := s[i]; c < ' ' || c > '~' || strings.IndexByte(`\'"`, c) >= 0 || i == 0 && needsGuard(s) {
+			out = fmt.Appendf(out, `\x%02X`, c)
+		} else {
+			out = append(out, c)
+		}
+	}
+	return string(out)
+}
