@@ -16,11 +16,12 @@ import (
 
 // tableFlags are the flags of an export with a column for each field.
 type tableFlags struct {
-	Table     bool     `group:"Table flags" help:"Write hashes and JSON objects as a table, with a column for each field. Parquet implies this."`
-	Columns   []string `group:"Table flags" placeholder:"FIELD" help:"Write only these fields, in this order (default: all)."`
-	KeyColumn string   `group:"Table flags" placeholder:"NAME" help:"The name of the column for the keys, or none (default: _key)."`
-	Verbatim  bool     `group:"Table flags" help:"Write text exactly as stored. CSV gets no apostrophes before formulas, and Parquet infers no types from text."`
-	Partial   bool     `group:"Table flags" help:"Succeed even if matching keys of other types are omitted."`
+	Table       bool     `group:"Table flags" help:"Write hashes and JSON objects as a table, with a column for each field. Parquet implies this."`
+	Columns     []string `group:"Table flags" placeholder:"FIELD" help:"Write only these fields, in this order (default: all)."`
+	KeyColumn   string   `group:"Table flags" placeholder:"NAME" help:"The name of the column for the keys, or none (default: _key)."`
+	Verbatim    bool     `group:"Table flags" help:"Write text exactly as stored. CSV gets no apostrophes before formulas, and Parquet infers no types from text."`
+	EmptyAsNull bool     `group:"Table flags" help:"Write empty fields as null, as most programs read the empty cells of a CSV file."`
+	Partial     bool     `group:"Table flags" help:"Succeed even if matching keys of other types are omitted."`
 }
 
 // exportFormats has the formats by name and by file extension.
@@ -65,8 +66,8 @@ func (c *exportCmd) format(out *output) (record.Format, error) {
 // tableOptions returns nil unless the export is a table. terminal is set if it goes to a terminal.
 func (c *exportCmd) tableOptions(format record.Format, terminal bool) (*table.Options, error) {
 	switch isTable := c.Table || format == record.Parquet; {
-	case !isTable && (len(c.Columns) > 0 || c.KeyColumn != "" || c.Verbatim || c.Partial):
-		return nil, usageError("--columns, --key-column, --verbatim and --partial require --table")
+	case !isTable && (len(c.Columns) > 0 || c.KeyColumn != "" || c.Verbatim || c.EmptyAsNull || c.Partial):
+		return nil, usageError("--columns, --key-column, --verbatim, --empty-as-null and --partial require --table")
 	case !isTable:
 		return nil, nil
 	case format == record.JSONL:
@@ -74,7 +75,7 @@ func (c *exportCmd) tableOptions(format record.Format, terminal bool) (*table.Op
 	case format == record.Parquet && terminal:
 		return nil, usageError("--format parquet is binary: pass --output, or redirect standard output")
 	}
-	o := &table.Options{Columns: c.Columns, Verbatim: c.Verbatim, Terminal: terminal, TempDir: c.Scratch}
+	o := &table.Options{Columns: c.Columns, Verbatim: c.Verbatim, EmptyAsNull: c.EmptyAsNull, Terminal: terminal, TempDir: c.Scratch}
 	if c.KeyColumn != "none" {
 		o.KeyColumn = cmp.Or(c.KeyColumn, "_key")
 	}

@@ -20,18 +20,25 @@ func needsGuard(text string) bool {
 	return record.StartsFormula(text) && !signedNumber.MatchString(text)
 }
 
+// sniffedRows is the number of rows that readers examine, at least, to detect the dialect.
+const sniffedRows = 1000
+
 type csvWriter struct {
 	*Options
-	out     *bufio.Writer
-	guarded []int64 // cells, by column.id
+	out      *bufio.Writer
+	guarded  []int64 // cells, by column.id
+	quoteAll bool
 }
 
 func (t *Table) writeCSV(ctx context.Context, columns []*column, out io.Writer) (guarded int64, err error) {
-	w := csvWriter{&t.Options, bufio.NewWriterSize(out, bufferSize), make([]int64, t.count)}
+	w := csvWriter{Options: &t.Options, out: bufio.NewWriterSize(out, bufferSize), guarded: make([]int64, t.count)}
+	// DuckDB assumes that a file has no quoted cells unless its first rows have one.
+	w.quoteAll = t.rows > sniffedRows
 	for i, c := range columns {
 		w.separate(i)
 		w.cell(c, c.name)
 	}
+	w.quoteAll = false
 	w.out.WriteString("\n")
 	err = t.eachRow(ctx, func(row []value) error {
 		for i, c := range columns {
@@ -76,7 +83,7 @@ func (w *csvWriter) cell(c *column, text string) {
 		text = "'" + text
 		w.guarded[c.id]++
 	}
-	if text == "" || strings.ContainsAny(text, "\"',;|#\t\r\n") || strings.TrimSpace(text) != text {
+	if w.quoteAll || text == "" || strings.ContainsAny(text, "\"',;|#\t\r\n") || strings.TrimSpace(text) != text {
 		text = `"` + strings.ReplaceAll(text, `"`, `""`) + `"`
 	}
 	w.out.WriteString(text)

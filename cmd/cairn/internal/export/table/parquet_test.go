@@ -1,7 +1,6 @@
 package table
 
 import (
-	"bufio"
 	"cmp"
 	"fmt"
 	"slices"
@@ -47,6 +46,7 @@ func TestParquetTypes(t *testing.T) {
 		{"hash", "true|TRUE", "STRING", ""},
 		{"hash", "1969-12-31|0001-01-01", "DATE", ""},
 		{"hash", "2023-02-29", "STRING", ""},
+		{"hash", "00:00:01Z", "TIME(isAdjustedToUTC=true,unit=MICROS)", ""},
 		{"hash", "23:59:59.5", "TIME(isAdjustedToUTC=false,unit=MICROS)", ""},
 		{"hash", "9999-01-31T18:00:00Z", "TIMESTAMP(isAdjustedToUTC=true,unit=MICROS)", ""},
 		{"hash", "1960-01-31T18:00:00.123456789", "TIMESTAMP(isAdjustedToUTC=false,unit=NANOS)", ""},
@@ -101,7 +101,7 @@ func readColumn(t *testing.T, file string) (leaves, values string) {
 	for _, c := range openParquet(t, file).RowGroups()[0].ColumnChunks() {
 		types = append(types, c.Type().String())
 	}
-	check(t, dataset.Read(bufio.NewReader(strings.NewReader(file)), dataset.Options{Note: func(string) {}}, func(r *dataset.Record) error {
+	check(t, dataset.Read("", strings.NewReader(file), dataset.Options{}, func(r *dataset.Record) error {
 		if texts = append(texts, r.Fields[0].Text); r.Fields[0].Kind == dataset.Null {
 			texts[len(texts)-1] = "~"
 		}

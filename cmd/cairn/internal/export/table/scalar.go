@@ -21,7 +21,7 @@ var scalarTypes = func() []scalarType {
 		{parquet.Int(64), toInt64}, {parquet.Uint(64), toUint64},
 		{parquet.Leaf(parquet.FloatType), toFloat}, {parquet.Leaf(parquet.DoubleType), toDouble},
 		booleanType("true", "false"), booleanType("True", "False"), booleanType("TRUE", "FALSE"),
-		{parquet.Date(), toDate}, {parquet.TimeAdjusted(parquet.Microsecond, false), toTimeOfDay},
+		{parquet.Date(), toDate}, timeOfDayType(""), timeOfDayType("Z"),
 	}
 	for _, layout := range []string{"2006-01-02T15:04:05", time.DateTime} {
 		for _, zone := range []string{"", "Z", "+00", "+00:00"} {
@@ -64,9 +64,11 @@ func toDate(v value) (parquet.Value, bool) {
 	return parquet.Int32Value(int32(t.Unix() / secondsPerDay)), ok
 }
 
-func toTimeOfDay(v value) (parquet.Value, bool) {
-	t, ok := parseTime(v, time.TimeOnly, "", time.Microsecond)
-	return parquet.Int64Value(t.AddDate(1970, 0, 0).UnixMicro()), ok
+func timeOfDayType(zone string) scalarType {
+	return scalarType{parquet.TimeAdjusted(parquet.Microsecond, zone != ""), func(v value) (parquet.Value, bool) {
+		t, ok := parseTime(v, time.TimeOnly, zone, time.Microsecond)
+		return parquet.Int64Value(t.AddDate(1970, 0, 0).UnixMicro()), ok
+	}}
 }
 
 func timestampType(layout, zone string, unit parquet.TimeUnit) scalarType {

@@ -27,9 +27,10 @@ type Options struct {
 	KeyColumn string   // the name of the column for the keys; empty to omit it
 	Columns   []string // the fields to write, in order; nil for all
 	// Verbatim disables the guard against formulas in CSV, and the conversion of text in Parquet.
-	Verbatim bool
-	Terminal bool   // control characters in CSV are escaped
-	TempDir  string // empty for the system's
+	Verbatim    bool
+	EmptyAsNull bool   // fields with empty text are null
+	Terminal    bool   // control characters in CSV are escaped
+	TempDir     string // empty for the system's
 }
 
 // Table collects rows. Close must be called.
@@ -128,6 +129,9 @@ func (t *Table) addField(name string, v value) error {
 	}
 	if t.rowSize += len(v.text); t.rowSize > maxRowSize {
 		return errRowSize
+	}
+	if t.EmptyAsNull && v.text == "" {
+		v = value{}
 	}
 	t.row = append(t.row, c)
 	t.put(c, v)

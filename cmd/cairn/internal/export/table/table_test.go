@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -69,6 +70,8 @@ func TestCSV(t *testing.T) {
 		"binary":         {Options{}, rows{hash("\xfe", `=\`), hash("\xfe", "a\xff")}, "\\xFE\n\\x3D\\x5C\na\\xFF\n", "escapes"},
 		"formulas":       {Options{}, formulas, "\"'=a\"\n-5\n\"'-1+2\"\n\"' @b\"\n\"-1.5,-2\"\n", "3 cells"},
 		"verbatim":       {Options{Verbatim: true}, formulas, "=a\n-5\n-1+2\n\" @b\"\n\"-1.5,-2\"\n", ""},
+		"empty as null":  {Options{EmptyAsNull: true}, rows{hash("a", "", "b", "1")}, "a,b\n,1\n", ""},
+		"quoted header":  {Options{}, slices.Repeat(rows{hash("a", "1")}, 2000), "\"a\"\n" + strings.Repeat("1\n", 2000), ""},
 		"terminal":       {Options{Terminal: true}, rows{hash("a", "\x1b[0m")}, "a\n\\x1b[0m\n", ""},
 	} {
 		if got, notes := write(t, newTable(t, test.Options), record.CSV, test.rows...); got != test.want || !strings.Contains(notes, test.note) {
