@@ -29,7 +29,7 @@ SET a:text x
 		}
 		return err
 	}
-	target := testnode.StartCairn(t)
+	target := testnode.StartCluster(t, 2)[0]
 	for _, source := range [][]string{{node.Addr()}, {node.Addr(), "--at", "before"}} {
 		if err := exportCSV(source...); !strings.Contains(fmt.Sprint(err), "omits 2 keys (other JSON: 1, string: 1)") {
 			t.Errorf("%v: got error %v", source, err)
