@@ -26,6 +26,15 @@ type binding struct {
 
 func (b *binding) isTextual() bool { return b.Type == schema.Text || b.Type == schema.Tag }
 
+// fitsAll reports whether the field reads all examined values as they are.
+func (b *binding) fitsAll() bool {
+	c := b.column
+	if c == nil || c.parent.kinds.has(dataset.Cell) {
+		return false
+	}
+	return b.isTextual() && c.kinds&^texts == 0 || b.Type == schema.Numeric && c.kinds.is(dataset.Number) && c.empty == 0
+}
+
 // change is a set of ways in which values are adapted.
 type change uint8
 

@@ -117,10 +117,13 @@ func (m *Mapper) bind(x *searchIndex) {
 				continue
 			}
 		}
-		m.bound.add(steps, b)
 		c := m.profile.root.find(steps)
 		if b.column = c; c != nil && c.dates.onlyDates() {
 			b.dates, _ = c.dates.resolve() // ambiguous dates stay text
+		}
+		// Adapting a nested value means parsing it again, which complete evidence can rule out.
+		if len(m.indexes) > 1 || !m.needsTypes() || !b.fitsAll() {
+			m.bound.add(steps, b)
 		}
 		if !x.coversAll(&m.template) {
 			continue
