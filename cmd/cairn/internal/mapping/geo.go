@@ -21,7 +21,7 @@ var (
 // numbers, because the other forms define their order.
 func parsePoint(f dataset.Field, latFirst bool) (point string, ok bool) {
 	var lon, lat string
-	text := strings.TrimSpace(f.Text)
+	text := strings.ReplaceAll(strings.TrimSpace(f.Text), "−", "-")
 	if m := coordinatePair.FindStringSubmatch(text); m != nil {
 		if lon, lat = m[1], m[2]; latFirst {
 			lon, lat = lat, lon
