@@ -23,12 +23,11 @@ var unsupportedFormats = []struct{ magic, description string }{
 	{"\xfd7zXZ", "compressed with xz: unpack it with unxz"},
 	{"BZh", "compressed with bzip2: unpack it with bunzip2"},
 	{"\x04\x22\x4d\x18", "compressed with lz4: unpack it with unlz4"},
-	{"PK\x03\x04", "a zip archive or a workbook: unpack it with unzip, or save it as CSV"},
-	{"\xd0\xcf\x11\xe0", "an Excel workbook: save it as CSV"},
+	{"\xd0\xcf\x11\xe0", "an .xls or encrypted Excel workbook: save it as .xlsx without a password, or as CSV"},
 }
 
 // Decompress returns the content of a file that may be compressed with gzip or zstd. It rejects
-// other compression formats and archives.
+// other compression formats and tar archives.
 func Decompress(in *bufio.Reader) (content *bufio.Reader, compressed bool, err error) {
 	var d decompressor
 	switch p, _ := in.Peek(4); {

@@ -1,6 +1,6 @@
-// Package dataset reads the records of ordinary data files: CSV and TSV, JSON Lines, JSON arrays
-// and Parquet. It detects the format, and holds one record in memory at a time. Package mapping
-// converts the records to keys.
+// Package dataset reads the records of ordinary data files: CSV and TSV, JSON Lines, JSON arrays,
+// Parquet and workbooks, also in directories and zip archives. It detects the format, and holds one
+// record in memory at a time. Package mapping converts the records to keys.
 package dataset
 
 import (
@@ -10,16 +10,16 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"regexp"
 	"slices"
 	"strings"
 	"unicode/utf8"
 
-	"golang.org/x/text/encoding/htmlindex"
-
 	"github.com/cairndb/cairn/cmd/cairn/internal/textfile"
 	"github.com/cairndb/cairn/engine/rdb"
+	"golang.org/x/text/encoding/htmlindex"
 )
 
 // MaxRecord is the maximum size of a record, in bytes.
@@ -49,6 +49,8 @@ type Options struct {
 	// Reject, if set, receives each malformed record after which reading can continue, in the order
 	// of the file. Only its Position and Original are valid. Read returns an error unchanged.
 	Reject func(r *Record, cause error) error
+
+	inArchive bool
 }
 
 // Validate reports an invalid option.
@@ -59,28 +61,84 @@ func (o Options) Validate() error {
 	if !slices.Contains([]textfile.Quoting{"", textfile.DoubledQuotes, textfile.BackslashQuotes, textfile.NoQuotes, textfile.PostgresText}, o.Quoting) {
 		return fmt.Errorf("--quote %s: expected double, backslash, postgres or none", textfile.Quote(string(o.Quoting)))
 	}
-	if o.Separator >= utf8.RuneSelf || strings.IndexByte("\"\r\n", o.Separator) >= 0 {
+	if o.Separator >= utf8.RuneSelf || strings.IndexByte("\"\r\n", o.Separator) >= 0 || o.Separator == '\\' && o.Quoting == textfile.PostgresText {
 		return fmt.Errorf("--separator cannot be %q", o.Separator)
 	}
 	return nil
 }
 
+// allowOnly fails if an option is set that applies only to other kinds of files.
+func (o Options) allowOnly(file string, flags ...string) error {
+	isSet := map[string]bool{
+		"--separator": o.Separator != 0, "--header": o.Header != 0, "--encoding": o.Encoding != "",
+		"--records": o.Records != "", "--sheet": o.Sheet != "", "--member": o.Member != "",
+	}
+	for _, flag := range slices.Sorted(maps.Keys(isSet)) {
+		if isSet[flag] && !slices.Contains(flags, flag) {
+			return fmt.Errorf("%s does not apply to %s", flag, file)
+		}
+	}
+	return nil
+}
+
 // Read calls fn for each record of a file, which may be compressed. name is used only for its
-// extension. The record and its Fields are reused, but strings remain valid. An error about a
-// record starts with its position, and an error of fn is returned unchanged.
+// extension and its partition columns. The record and its Fields are reused, but strings remain
+// valid. An error about a record starts with its position, and one of fn is returned unchanged.
 func Read(name string, source io.Reader, o Options, fn func(*Record) error) error {
 	if o.Note == nil {
 		o.Note = func(string) {}
 	}
-	in, compressed, err := Decompress(bufio.NewReaderSize(source, bufferSize))
-	if err != nil {
-		return err
+	if o.Quoting == textfile.PostgresText {
+		o.Null = cmp.Or(o.Null, textfile.PostgresNull)
 	}
-	if head, _ := in.Peek(8); IsParquet(head) {
-		if file, ok := source.(*io.SectionReader); ok && !compressed {
-			return readParquet(file, parquetMemory, o, fn)
+	return read(name, source, o, func(r *Record) error {
+		switch {
+		case r.malformed == nil:
+			return fn(r)
+		case o.Reject != nil:
+			return o.Reject(r, r.malformed)
 		}
-		return readParquetStream(in, o, fn)
+		return fmt.Errorf("%s: %w", r.Position, r.malformed)
+	})
+}
+
+// read passes malformed records to fn too.
+func read(name string, source io.Reader, o Options, fn func(*Record) error) error {
+	file, _ := source.(*io.SectionReader)
+	in, compressed, err := Decompress(bufio.NewReaderSize(source, bufferSize))
+	switch {
+	case err != nil:
+		return err
+	case compressed && o.inArchive:
+		return errNestedArchive
+	}
+	fn = withPartitions(name, o, fn)
+	head, _ := in.Peek(8)
+	if !IsContainer(head) {
+		return readText(name, in, o, fn)
+	}
+	isArchive := isZip(head)
+	if file == nil || compressed { // the metadata is at the end
+		f, err := TempFile()
+		if err != nil {
+			return err
+		}
+		defer f.Close()
+		size, err := io.Copy(f, in)
+		if err != nil {
+			return err
+		}
+		file = io.NewSectionReader(f, 0, size)
+	}
+	if isArchive {
+		return readZip(file, o, fn)
+	}
+	return readParquet(file, parquetMemory, o, fn)
+}
+
+func readText(name string, in *bufio.Reader, o Options, fn func(*Record) error) error {
+	if err := o.allowOnly("a text file", "--separator", "--header", "--encoding", "--records"); err != nil {
+		return err
 	}
 	in, isUnicode := textfile.DecodeUnicode(in)
 	if !isUnicode && o.Encoding != "" {
@@ -96,6 +154,8 @@ func Read(name string, source io.Reader, o Options, fn func(*Record) error) erro
 	}
 	charset := &textfile.Charset{Unicode: isUnicode, Fix: "save the file as UTF-8, or pass --encoding", Note: o.Note}
 	head, err := textfile.Head(in, headRows, bufferSize)
+	mayBeJSON := o.Separator == 0 && o.Header == 0 && o.Quoting != textfile.PostgresText
+	isJSON := mayBeJSON && startOfJSON.Match(head)
 	switch {
 	case err != nil && !errors.Is(err, io.EOF):
 		return err
@@ -105,8 +165,12 @@ func Read(name string, source io.Reader, o Options, fn func(*Record) error) erro
 		return errors.New("an RDB file names its own keys: load it without --key")
 	case startOfMarkup.Match(head):
 		return errors.New("the file is XML or HTML: convert it to CSV or JSON")
-	case o.Separator == 0 && o.Header == 0 && startOfJSON.Match(head):
-		return readJSON(in, charset, o, fn)
+	case o.Reject != nil && o.Records == "" && (isJSON || mayBeJSON && strings.Contains(Ext(name), "json")) && isJSONLines(head):
+		return newJSONReader(in, charset, o, fn).lines()
+	case isJSON:
+		return newJSONReader(in, charset, o, fn).sequence(o.Records)
+	case o.Header <= 0 && startOfDump.Match(head):
+		return errors.New(`the file is an SQL dump: export one table with psql's \copy TABLE TO FILE CSV HEADER`)
 	case o.Records != "":
 		return errors.New("--records applies only to JSON, but the file does not start with an object")
 	}
@@ -114,11 +178,12 @@ func Read(name string, source io.Reader, o Options, fn func(*Record) error) erro
 	if err != nil {
 		return err
 	}
-	return readTable(in, layout, charset, o.Note, fn)
+	return readCSV(in, layout, charset, o, fn)
 }
 
 var (
 	startOfMarkup = regexp.MustCompile(`^\s*<(\?xml|!|\w+[^<>\n]*>\s*<)`)
+	startOfDump   = regexp.MustCompile(`^(--\s+-- PostgreSQL database|COPY .* FROM stdin;)`)
 	// startOfJSON does not match a header such as "[id],[name]".
 	startOfJSON = regexp.MustCompile("^([\\s\x1e]|(#|//|```)[^\r\n]*[\r\n])*" + `(\{\s*(["'}/]|\w+\s*:|$)|\[\s*([\[\]{"/]|(-?[\d.]+|null)\s*,|$))`)
 )

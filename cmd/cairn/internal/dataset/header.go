@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"unicode"
+
+	"github.com/cairndb/cairn/cmd/cairn/internal/textfile"
 )
 
 // sampleRow is a row from the start of a file that is not empty.
@@ -24,6 +26,19 @@ var (
 
 func isValue(cell string) bool {
 	return amount.MatchString(cell) || date.MatchString(cell) || email.MatchString(cell)
+}
+
+func (r *sampleRow) setCells(cells []string) {
+	for _, cell := range cells {
+		if r.cells = append(r.cells, strings.TrimSpace(cell)); !textfile.IsBlank(cell) {
+			r.filled++
+		}
+	}
+}
+
+// hasUnnamedIndex reports whether only the first cells are empty, as in a header from pandas.
+func (r sampleRow) hasUnnamedIndex() bool {
+	return r.cells[0] == "" && !slices.Contains(r.cells[len(r.cells)-r.filled:], "")
 }
 
 func (r sampleRow) cell(i int) string {
@@ -98,6 +113,10 @@ func findHeader(rows []sampleRow, expected []string) (header, rival int) {
 }
 
 func guessHeader(rows []sampleRow) (header, rival int) {
+	if len(rows) > 1 && rows[0].hasUnnamedIndex() && len(rows[1].cells) == len(rows[0].cells) && rows[1].filled == len(rows[1].cells) &&
+		standsOut(rows, 0, 0) && startsWithData(rows[1:]) {
+		return 0, -1
+	}
 	width, top := tableWidth(rows), rows[:min(len(rows), maxTitleRows)]
 	first := max(0, slices.IndexFunc(top, func(r sampleRow) bool {
 		return 2*r.filled > width || width == 2 && r.cells[0] == "" // pandas does not name its index
@@ -121,7 +140,8 @@ func guessHeader(rows []sampleRow) (header, rival int) {
 	}
 	isSetOff := first == 0 || title.afterEmpty || strings.HasPrefix(rows[first-1].cells[0], "#") || standsOut(rows, first, first)
 	// One word above two columns can also be the header of a single column, such as "Doe, Jo".
-	isCaption := rows[0].filled == 1 && (len(rows[0].cells) == len(title.cells) || title.filled > 2 || strings.Contains(rows[0].cells[0], " "))
+	isCaption := rows[0].filled == 1 && !rows[0].hasUnnamedIndex() &&
+		(len(rows[0].cells) == len(title.cells) || title.filled > 2 || strings.Contains(rows[0].cells[0], " "))
 	if !isSetOff && !isCaption {
 		return first, 0
 	}

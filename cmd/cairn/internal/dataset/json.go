@@ -23,16 +23,24 @@ type jsonReader struct {
 	in      *bufio.Reader
 	charset *textfile.Charset
 	fn      func(*Record) error
+	notes   *notes
+	rejects bool // Options.Reject is set
 
 	line    int  // of the next byte
 	afterCR bool // an LF continues the previous line end
 
 	text, parsed, compact []byte // buffers for the current value
+	hasCapitals           bool   // outside its strings, as in NaN
+	complete              bool   // its end was found
 	record                Record
 }
 
-func readJSON(in *bufio.Reader, charset *textfile.Charset, o Options, fn func(*Record) error) error {
-	r := &jsonReader{in: in, charset: charset, fn: fn, line: 1}
+func newJSONReader(in *bufio.Reader, charset *textfile.Charset, o Options, fn func(*Record) error) *jsonReader {
+	return &jsonReader{in: in, charset: charset, fn: fn, notes: newNotes(o.Note), rejects: o.Reject != nil, line: 1}
+}
+
+// sequence reads all values. path is as Options.Records.
+func (r *jsonReader) sequence(path string) error {
 	for {
 		c, err := r.peek()
 		switch {
@@ -40,10 +48,10 @@ func readJSON(in *bufio.Reader, charset *textfile.Charset, o Options, fn func(*R
 			return nil
 		case err != nil:
 			err = r.fail(err)
-		case o.Records != "":
-			err = r.descend(o.Records)
+		case path != "":
+			err = r.descend(path)
 		case c == '[':
-			err = r.items('[', ']', r.object)
+			err = r.items('[', ']', r.element)
 		default:
 			err = r.object()
 		}
@@ -138,7 +146,7 @@ func (r *jsonReader) descend(path string) error {
 		}
 		if name.Text == path {
 			found = true
-			return r.items('[', ']', r.object)
+			return r.items('[', ']', r.element)
 		}
 		if rest, ok := strings.CutPrefix(path, name.Text+"."); ok {
 			found = true
@@ -153,11 +161,41 @@ func (r *jsonReader) descend(path string) error {
 	return err
 }
 
+const aRecord = `a record such as {"id":1}`
+
+// element reads an element of an array, whose commas also delimit a value that is not an object.
+func (r *jsonReader) element() error {
+	cause := r.expect('{', aRecord)
+	if cause == nil {
+		return r.object()
+	}
+	r.record.Position = Position{"line", r.line}
+	if !r.rejects || r.scan() != nil || len(r.text) == 0 {
+		return cause
+	}
+	r.record.raw = string(r.text)
+	return r.emit(cause)
+}
+
 // object reads one record.
 func (r *jsonReader) object() error {
-	if err := r.expect('{', `a record such as {"id":1}`); err != nil {
+	if err := r.expect('{', aRecord); err != nil {
 		return err
 	}
+	cause := r.parseRecord()
+	if !r.complete {
+		return cause
+	}
+	return r.emit(cause)
+}
+
+// emit passes the record on. If it is malformed, failure wraps the cause with a line number.
+func (r *jsonReader) emit(failure error) error {
+	r.record.malformed = errors.Unwrap(failure)
+	return r.fn(&r.record)
+}
+
+func (r *jsonReader) parseRecord() error {
 	r.record.Position, r.record.Fields = Position{"line", r.line}, r.record.Fields[:0]
 	v, err := r.value()
 	if err != nil {
@@ -165,11 +203,11 @@ func (r *jsonReader) object() error {
 	}
 	for f := range v.Children {
 		if len(r.record.Fields) == textfile.MaxCells {
-			return fmt.Errorf("%s: the record has more than %d members", r.record.Position, textfile.MaxCells)
+			return r.fail(fmt.Errorf("the record has more than %d members", textfile.MaxCells))
 		}
 		r.record.Fields = append(r.record.Fields, f)
 	}
-	return r.fn(&r.record)
+	return nil
 }
 
 // value reads a value, and validates it by the rules of a node.
@@ -179,6 +217,12 @@ func (r *jsonReader) value() (Field, error) {
 	}
 	line := r.line
 	cause := r.scan()
+	if r.complete = cause == nil; r.rejects {
+		r.record.raw = string(r.text)
+	}
+	if r.hasCapitals {
+		r.text, r.compact = replaceNonFinite(r.text), replaceNonFinite(r.compact)
+	}
 	if cause == nil {
 		var text string
 		if text, cause = r.charset.Decode(string(r.compact), line); cause == nil {
@@ -186,11 +230,36 @@ func (r *jsonReader) value() (Field, error) {
 				r.text = bytes.ToValidUTF8(r.text, []byte("?"))
 			}
 			if _, r.parsed, cause = json.ParseInto(r.parsed[:0], r.text, json.Exact); cause == nil {
+				if r.hasCapitals && r.notes.first("NaN") {
+					r.notes.addf("the file has NaN or infinite numbers, first in line %d; they are read as null", line)
+				}
 				return fieldOf("", gjson.Parse(text)), nil
 			}
 		}
 	}
 	return Field{}, r.explain(line, cause)
+}
+
+var nonFiniteNames = [][]byte{[]byte("NaN"), []byte("Infinity"), []byte("-Infinity")}
+
+// replaceNonFinite replaces the numbers that Python and DuckDB write, but JSON lacks, with null.
+func replaceNonFinite(text []byte) []byte {
+	result, copied := make([]byte, 0, len(text)+len(text)/3), 0
+	for i, inString := 0, false; i < len(text); i++ {
+		switch c := text[i]; {
+		case c == '\\':
+			i++
+		case c == '"':
+			inString = !inString
+		case !inString && i >= copied:
+			for _, name := range nonFiniteNames {
+				if c == name[0] && bytes.HasPrefix(text[i:], name) {
+					result, copied = append(append(result, text[copied:i]...), "null"...), i+len(name)
+				}
+			}
+		}
+	}
+	return append(result, text[copied:]...)
 }
 
 // explain returns the error for the invalid value that starts on a line. A missing bracket makes a
@@ -203,7 +272,7 @@ func (r *jsonReader) explain(line int, cause error) error {
 	case syntax != nil && !strings.HasPrefix(syntax.Reason, "EOF"):
 		cause = fmt.Errorf("invalid JSON in %s: %s (line %d)", textfile.Quote(string(r.text)), syntax.Reason, line+syntax.Line-1)
 	case errors.Is(cause, io.EOF):
-		cause = fmt.Errorf("the file is truncated in the record %s", textfile.Quote(string(r.compact)))
+		cause = fmt.Errorf("the record %s is truncated", textfile.Quote(string(r.compact)))
 	}
 	return fmt.Errorf("line %d: %w", line, cause)
 }
@@ -211,7 +280,7 @@ func (r *jsonReader) explain(line int, cause error) error {
 // scan copies a value to r.text, and without its white space to r.compact. It checks only what it
 // needs to find the end.
 func (r *jsonReader) scan() error {
-	r.text, r.compact = r.text[:0], r.compact[:0]
+	r.text, r.compact, r.hasCapitals = r.text[:0], r.compact[:0], false
 	for depth, inString, escaped := 0, false, false; len(r.text) < MaxRecord; {
 		c, err := r.in.ReadByte()
 		if err != nil {
@@ -235,6 +304,8 @@ func (r *jsonReader) scan() error {
 			}
 		case c == '}' || c == ']':
 			closed, depth = true, depth-1
+		case c == 'N' || c == 'I':
+			r.hasCapitals = true
 		}
 		if r.text = append(r.text, c); c > ' ' || inString {
 			r.compact = append(r.compact, c)

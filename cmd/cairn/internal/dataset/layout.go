@@ -22,7 +22,6 @@ type layout struct {
 	separator byte
 	header    int // the line on which it starts, or NoHeader
 	padded    bool
-	quoting   textfile.Quoting
 	declared  bool // the first line declares the separator
 }
 
@@ -45,6 +44,8 @@ func findLayout(head string, complete bool, ext string, o Options) (layout, erro
 	declared, ok := textfile.SeparatorLine(lineAt(head, 1))
 	if ok || o.Separator != 0 {
 		separators = string(cmp.Or(o.Separator, declared))
+	} else if o.Quoting == textfile.PostgresText {
+		separators = "\t"
 	}
 	usual := map[string]byte{".tsv": '\t', ".tab": '\t', ".psv": '|'}[ext]
 	var readings []reading
@@ -68,24 +69,50 @@ func findLayout(head string, complete bool, ext string, o Options) (layout, erro
 	case len(readings) > 1 && best.regular > 0 && compare(best, readings[1]) == 0:
 		return layout{}, fmt.Errorf("line %d: the separator may be %q or %q: pass --separator", header.line, best.separator, readings[1].separator)
 	case o.Header == NoHeader:
-		return layout{separator: best.separator, header: NoHeader, quoting: o.Quoting, declared: ok}, nil
-	case best.rival != 0:
-		a, b := min(header.line, best.rival), max(header.line, best.rival)
-		return layout{}, fmt.Errorf("line %d: the header may be %s, or %s in line %d: pass --header with its line number",
-			a, textfile.Quote(lineAt(head, a)), textfile.Quote(lineAt(head, b)), b)
-	case len(header.cells) == 1 && o.Separator == 0 && !best.expected && strings.Contains(header.cells[0], "  "):
+		return layout{separator: best.separator, header: NoHeader, declared: ok}, nil
+	case best.rival == 0 && len(header.cells) == 1 && o.Separator == 0 && !best.expected && strings.Contains(header.cells[0], "  "):
 		return layout{}, fmt.Errorf("line %d: columns of fixed width are not supported: save the file as CSV", header.line)
-	case o.Header == 0 && !best.expected && startsWithData(best.rows):
-		return layout{}, fmt.Errorf("line %d: %s looks like data rather than a header: pass --header none, or --header with the header's line number",
-			header.line, textfile.Quote(text))
+	}
+	if err := best.checkHeader(o, "line", func(number int) string { return lineAt(head, number) }); err != nil {
+		return layout{}, err
 	}
 	outsideQuotes := quotedCell.ReplaceAllString(text, "x")
-	padded := header.filled > 1 && strings.Count(outsideQuotes, string(best.separator)+" ") >= header.filled-1
-	return layout{separator: best.separator, header: header.line, padded: padded, quoting: o.Quoting}, nil
+	padded := o.Quoting != textfile.PostgresText && header.filled > 1 && strings.Count(outsideQuotes, string(best.separator)+" ") >= header.filled-1
+	return layout{separator: best.separator, header: header.line, padded: padded}, nil
+}
+
+// skipTitle removes the rows above the header.
+func (r *reading) skipTitle(o Options) {
+	if o.Header == 0 && o.Quoting != textfile.PostgresText {
+		header, rival := findHeader(r.rows, o.Expected)
+		if rival >= 0 {
+			r.rival = r.rows[rival].line
+		}
+		r.rows = r.rows[header:]
+	}
+	r.expected = r.rows[0].hasAny(o.Expected)
+}
+
+// checkHeader fails if the header is in doubt. textOf returns a line or row, as unit specifies.
+func (r *reading) checkHeader(o Options, unit string, textOf func(number int) string) error {
+	switch at := r.rows[0].line; {
+	case r.rival != 0:
+		a, b := min(at, r.rival), max(at, r.rival)
+		return fmt.Errorf("%s: the header may be %s, or %s in %s: pass --header with its %s number",
+			Position{unit, a}, textfile.Quote(textOf(a)), textfile.Quote(textOf(b)), Position{unit, b}, unit)
+	case o.Header != 0 || r.expected:
+	case startsWithData(r.rows), slices.Contains(r.rows[0].cells, textfile.PostgresNull):
+		return fmt.Errorf("%s: %s looks like data rather than a header: pass --header none, or --header with the header's %s number",
+			Position{unit, at}, textfile.Quote(textOf(at)), unit)
+	case o.Quoting == textfile.PostgresText && (len(r.rows) == 1 || !standsOut(r.rows, 0, 0)):
+		return fmt.Errorf("%s: %s may be data, because COPY writes no header by default: pass --header none, or --header %d",
+			Position{unit, at}, textfile.Quote(textOf(at)), at)
+	}
+	return nil
 }
 
 // rank returns the evidence for a reading, with the strongest first.
-func (r reading) rank(usual byte) []int {
+func (r *reading) rank(usual byte) []int {
 	if len(r.rows) == 0 {
 		return nil
 	}
@@ -112,14 +139,7 @@ func readWith(separator byte, head string, o Options) reading {
 	if r.rows, r.err = sampleRows(separator, head, o); len(r.rows) == 0 {
 		return r
 	}
-	if o.Header == 0 {
-		header, rival := findHeader(r.rows, o.Expected)
-		if rival >= 0 {
-			r.rival = r.rows[rival].line
-		}
-		r.rows = r.rows[header:]
-	}
-	r.expected = r.rows[0].hasAny(o.Expected)
+	r.skipTitle(o)
 	for _, row := range r.rows {
 		if n := len(r.rows[0].cells); n > 1 && len(row.cells) >= n && !textfile.HasText(row.cells[n:]) {
 			r.regular++
@@ -128,10 +148,11 @@ func readWith(separator byte, head string, o Options) reading {
 	return r
 }
 
-// sampleRows returns the first rows from a line on. It omits malformed rows, which readTable will
+// sampleRows returns the first rows from a line on. It omits malformed rows, which readCSV will
 // report. The first row is an exception, because it would be taken for a title.
 func sampleRows(separator byte, head string, o Options) (rows []sampleRow, first error) {
 	in := textfile.Rows{Lines: textfile.LinesOf(head), Separator: separator, Padded: separator != ' ', Quoting: cmp.Or(o.Quoting, textfile.LenientQuotes)}
+	in.Null = o.Null
 	from := o.Header
 	if _, declared := textfile.SeparatorLine(lineAt(head, 1)); declared {
 		from = max(from, 2)
@@ -149,13 +170,9 @@ func sampleRows(separator byte, head string, o Options) (rows []sampleRow, first
 		if afterEmpty = !textfile.HasText(cells); afterEmpty {
 			continue
 		}
-		for _, cell := range cells {
-			if row.cells = append(row.cells, strings.TrimSpace(cell)); !textfile.IsBlank(cell) {
-				row.filled++
-			}
-		}
+		row.setCells(cells)
 		// Of a block of comments at the start, only the last line can be the header.
-		if o.Header == 0 && len(rows) == 1 && isComment(rows[0]) && isComment(row) {
+		if o.Header == 0 && o.Quoting != textfile.PostgresText && len(rows) == 1 && isComment(rows[0]) && isComment(row) {
 			rows = rows[:0]
 		}
 		rows = append(rows, row)

@@ -2,7 +2,6 @@ package dataset
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"io"
 
@@ -50,24 +49,10 @@ func corruptIf(invalid bool, cause string) {
 
 func abortCorrupt(cause string) { abortf("the Parquet file is corrupt: %s", cause) }
 
-// readParquetStream copies a file first, because its metadata is at the end.
-func readParquetStream(in io.Reader, o Options, fn func(*Record) error) error {
-	f, err := TempFile()
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	size, err := io.Copy(f, in)
-	if err != nil {
-		return err
-	}
-	return readParquet(io.NewSectionReader(f, 0, size), parquetMemory, o, fn)
-}
-
 // readParquet reads a file, keeping up to memory bytes of its pages in memory.
 func readParquet(file *io.SectionReader, memory int, o Options, fn func(*Record) error) (err error) {
-	if o.Separator != 0 || o.Header != 0 || o.Encoding != "" || o.Records != "" {
-		return errors.New("--separator, --header, --encoding and --records do not apply to a Parquet file")
+	if err := o.allowOnly("a Parquet file"); err != nil {
+		return err
 	}
 	pages := &pageStore{free: memory}
 	defer pages.close()
@@ -84,8 +69,10 @@ func readParquet(file *io.SectionReader, memory int, o Options, fn func(*Record)
 		}
 	}()
 	footer := readFooter(file)
-	root := parseSchema(footer.Schema)
+	notes := newNotes(o.Note)
+	root := parseSchema(footer.Schema, notes)
 	footer.validate(root.leaves, file.Size())
+	r.index, r.record.nestedTimes = footer.rangeIndex(root, notes), root.nestedTimes()
 	for _, group := range footer.RowGroups {
 		for i, c := range root.leaves {
 			c.start(file, &group.Columns[i].Meta, pages)

@@ -32,7 +32,13 @@ type parquetFooter struct {
 		} `thrift:"1,required"`
 		NumRows int64 `thrift:"3,required"`
 	} `thrift:"4,required"`
+	Metadata   []keyValue                 `thrift:"5,optional"`
 	Encryption format.EncryptionAlgorithm `thrift:"8,optional"`
+}
+
+type keyValue struct {
+	Key   string `thrift:"1,required"`
+	Value string `thrift:"2,optional"`
 }
 
 type chunkMetadata struct {
@@ -161,7 +167,7 @@ func (r *boundedThrift) ReadBytes() ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if int64(n) > min(r.size, MaxRecord) {
+	if int64(n) > min(r.size, maxFooter) {
 		return nil, io.ErrUnexpectedEOF
 	}
 	p := make([]byte, n)

@@ -22,6 +22,7 @@ import (
 type rowAssembler struct {
 	note    func(string)
 	record  Record
+	index   *rangeIndex
 	current *parquetColumn // for errors
 
 	text            []byte // of all fields, so that a row takes one allocation
@@ -34,7 +35,8 @@ func (r *rowAssembler) next(root *schemaNode) *Record {
 	fields := r.record.Fields[:0]
 	r.text, r.ends = r.text[:0], r.ends[:0]
 	for _, n := range root.children {
-		fields = append(fields, Field{Name: n.name, Kind: r.value(n, 0)})
+		kind := r.value(n, 0)
+		fields = append(fields, Field{Name: n.name, Kind: kind, Time: kind == String && n.leaves[0].isTime})
 		r.ends = append(r.ends, len(r.text))
 		checkRecordSize(len(r.text))
 	}
@@ -44,6 +46,9 @@ func (r *rowAssembler) next(root *schemaNode) *Record {
 		if f.Text, start = text[start:end], end; f.Kind == Object && f.Text[0] != '{' {
 			*f = fieldOf(f.Name, gjson.Parse(f.Text))
 		}
+	}
+	if r.index != nil {
+		fields = append(fields, r.index.field(r.record.Number))
 	}
 	r.record.Fields = fields
 	return &r.record

@@ -39,11 +39,12 @@ type schemaNode struct {
 type schemaParser struct {
 	rest   []format.SchemaElement
 	leaves []*parquetColumn
+	notes  *notes
 }
 
-func parseSchema(elements []format.SchemaElement) *schemaNode {
+func parseSchema(elements []format.SchemaElement, notes *notes) *schemaNode {
 	corruptIf(len(elements) == 0, "the schema is empty")
-	p := &schemaParser{rest: elements[1:], leaves: make([]*parquetColumn, 0, len(elements))}
+	p := &schemaParser{rest: elements[1:], leaves: make([]*parquetColumn, 0, len(elements)), notes: notes}
 	root := &schemaNode{shape: structNode}
 	p.members(root, elements[0].NumChildren.V, 0)
 	corruptIf(len(p.rest) > 0, "the schema has fields without a parent")
@@ -58,13 +59,14 @@ func (p *schemaParser) members(n *schemaNode, count int32, depth int) {
 	if depth > 2*json.MaxDepth { // a list takes two groups
 		abortIf(errTooDeep)
 	}
-	seen := map[string]bool{}
+	var names []string
 	for range count {
 		child := p.field(n.levels, depth+1)
-		if seen[child.name] {
-			abortf("the file has two columns named %s: rename one of them", textfile.Quote(child.name))
-		}
-		seen[child.name], n.children = true, append(n.children, child)
+		names, n.children = append(names, child.name), append(n.children, child)
+	}
+	makeDistinct(names, p.notes, func(int) string { return "" })
+	for i, child := range n.children {
+		child.name = names[i]
 	}
 }
 
@@ -87,7 +89,7 @@ func (p *schemaParser) field(parent levels, depth int) *schemaNode {
 		p.members(n, e.NumChildren.V, depth)
 		n.unwrap(e)
 	} else {
-		p.leaves = append(p.leaves, &parquetColumn{parquetType: parquetTypeOf(e), present: n.levels})
+		p.leaves = append(p.leaves, &parquetColumn{parquetType: parquetTypeOf(e, n.rep == 0), present: n.levels})
 	}
 	if n.leaves = p.leaves[firstLeaf:]; e.RepetitionType.V == format.Repeated {
 		return &schemaNode{name: n.name, shape: listNode, levels: parent, children: []*schemaNode{n}, leaves: n.leaves}
@@ -144,6 +146,16 @@ func (n *schemaNode) locate(label string, depth int) {
 			child.locate(label, depth)
 		}
 	}
+}
+
+// nestedTimes returns the paths of the times in structs that are outside any list or map.
+func (n *schemaNode) nestedTimes() (paths []string) {
+	for _, c := range n.leaves {
+		if c.isTime && c.sortable && c.depth > 1 {
+			paths = append(paths, c.label)
+		}
+	}
+	return paths
 }
 
 // logicalTypeOf also translates the converted types of older writers. It returns nil for a field

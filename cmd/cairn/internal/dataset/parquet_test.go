@@ -157,7 +157,6 @@ func TestParquetErrors(t *testing.T) {
 		{"do not add up", edit(func(f *parquetFooter) { f.RowGroups = f.RowGroups[:1] })},
 		{"more rows", edit(func(f *parquetFooter) { f.NumRows--; f.RowGroups[0].NumRows-- })},
 		{"LZO is not supported", edit(func(f *parquetFooter) { f.RowGroups[0].Columns[2].Meta.Codec = format.LZO })},
-		{"two columns", edit(func(f *parquetFooter) { f.Schema[2].Name = f.Schema[1].Name })},
 		{"nested deeper", edit(func(f *parquetFooter) {
 			group := []format.SchemaElement{{Name: "a", NumChildren: thrift.New[int32](1)}}
 			f.Schema = slices.Insert(f.Schema, 1, slices.Repeat(group, json.MaxDepth)...)

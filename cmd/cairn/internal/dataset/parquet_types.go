@@ -1,6 +1,7 @@
 package dataset
 
 import (
+	"bytes"
 	"encoding/binary"
 	"encoding/hex"
 	"fmt"
@@ -11,11 +12,10 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/parquet-go/parquet-go/deprecated"
-	"github.com/parquet-go/parquet-go/format"
-
 	"github.com/cairndb/cairn/cmd/cairn/internal/textfile"
 	"github.com/cairndb/cairn/engine/json"
+	"github.com/parquet-go/parquet-go/deprecated"
+	"github.com/parquet-go/parquet-go/format"
 )
 
 const (
@@ -34,10 +34,12 @@ type parquetType struct {
 	width    int  // in bytes, or 0 if it varies
 	kind     Kind // Object stands for JSON of any kind
 	format   formatter
+	isTime   bool
+	sortable bool // a row has at most one value
 }
 
-func parquetTypeOf(e *format.SchemaElement) parquetType {
-	t := parquetType{physical: e.Type.V, kind: Number}
+func parquetTypeOf(e *format.SchemaElement, sortable bool) parquetType {
+	t := parquetType{physical: e.Type.V, kind: Number, sortable: sortable}
 	switch t.physical {
 	case format.Boolean:
 		t.width, t.kind, t.format = 1, Bool, appendBoolean
@@ -46,7 +48,7 @@ func parquetTypeOf(e *format.SchemaElement) parquetType {
 	case format.Int64:
 		t.width, t.format = 8, appendSigned
 	case format.Int96:
-		t.width, t.kind, t.format = 12, String, appendInt96
+		t.width, t.kind, t.isTime, t.format = 12, String, true, appendInt96
 	case format.Float:
 		t.width, t.format = 4, appendFloat32
 	case format.Double:
@@ -90,14 +92,14 @@ func (t *parquetType) annotate(e *format.SchemaElement) (valid bool) {
 		}
 		valid = (isBytes || t.isInteger()) && l.Scale >= 0 && l.Scale <= min(l.Precision, maxDecimalDigits)
 	case *format.DateType:
-		t.kind, t.format, valid = String, appendDate, t.physical == format.Int32
+		t.kind, t.isTime, t.format, valid = String, true, appendDate, t.physical == format.Int32
 	case *format.TimeType:
 		if valid = t.isInteger() && l.Unit.Value != nil; valid {
-			t.kind, t.format = String, timeFormatter(l.Unit.Value.Duration(), l.IsAdjustedToUTC)
+			t.setTime(timeFormatter, l.Unit.Value.Duration(), l.IsAdjustedToUTC)
 		}
 	case *format.TimestampType:
 		if valid = t.physical == format.Int64 && l.Unit.Value != nil; valid {
-			t.kind, t.format = String, timestampFormatter(l.Unit.Value.Duration(), l.IsAdjustedToUTC)
+			t.setTime(timestampFormatter, l.Unit.Value.Duration(), l.IsAdjustedToUTC)
 		}
 	default:
 		if valid = true; e.ConvertedType.V == deprecated.Interval {
@@ -105,6 +107,24 @@ func (t *parquetType) annotate(e *format.SchemaElement) (valid bool) {
 		}
 	}
 	return valid
+}
+
+// setTime selects a format whose order as text is the order in time. Z sorts after the digits and
+// the point, so the fraction before it must have a fixed length.
+func (t *parquetType) setTime(formatterOf func(time.Duration, bool) formatter, unit time.Duration, isUTC bool) {
+	shortest := formatterOf(unit, isUTC)
+	if t.kind, t.isTime, t.format = String, true, shortest; !isUTC || !t.sortable {
+		return
+	}
+	zeros := "." + strconv.Itoa(int(time.Second / unit))[1:] + "Z"
+	t.format = func(dst, p []byte) []byte {
+		dst, isFinite := bytes.CutSuffix(shortest(dst, p), []byte("Z"))
+		if !isFinite {
+			return dst
+		}
+		fraction := dst[bytes.LastIndexByte(dst, ':')+len(":00"):]
+		return append(dst, zeros[len(fraction):]...)
+	}
 }
 
 func unsignedOf(p []byte) uint64 {

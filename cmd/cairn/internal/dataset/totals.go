@@ -1,7 +1,6 @@
 package dataset
 
 import (
-	"fmt"
 	"regexp"
 	"slices"
 	"strings"
@@ -26,33 +25,39 @@ func isTotalLabel(text string) bool {
 	return text[0] >= utf8.RuneSelf && totalLabel.MatchString(text)
 }
 
-// isRemark reports whether a row of several columns has only a phrase, in its first cell.
-func isRemark(r *Record) bool {
-	return len(r.Fields) > 1 && !slices.ContainsFunc(r.Fields[1:], func(f Field) bool { return !f.IsEmpty() }) &&
-		strings.Contains(strings.TrimSpace(r.Fields[0].Text), " ")
+// hasOnly reports whether a row has no value after its first one, which is at an index.
+func hasOnly(r *Record, at int) bool {
+	return !slices.ContainsFunc(r.Fields[at+1:], func(f Field) bool { return !f.IsEmpty() })
 }
 
-// classify marks a row that has totals or a remark. next is nil at the end of the file.
-func (t *tableReader) classify(previous, r, next *Record) {
+// isPhrase reports whether a row of several columns has only some words, in its first cell.
+func isPhrase(r *Record) bool {
+	return len(r.Fields) > 1 && hasOnly(r, 0) && strings.Contains(strings.TrimSpace(r.Fields[0].Text), " ")
+}
+
+// classify marks a row that has totals. next is nil at the end of the file. A footnote cannot be
+// distinguished from a record with one value, so it only gets a warning.
+func (t *table) classify(previous, r, next *Record) {
 	at := slices.IndexFunc(r.Fields, func(f Field) bool { return !f.IsEmpty() })
-	if at < 0 || r.NotData != "" || len(previous.Fields) == 0 {
+	if at < 0 || t.plain || r.NotData != "" || len(previous.Fields) == 0 {
 		return
 	}
 	label := strings.TrimSpace(r.Fields[at].Text)
 	if !isTotalLabel(label) {
-		if (isRemark(r) || strings.HasPrefix(r.Fields[0].Text, "# ")) && (previous.NotData != "" || amount.MatchString(previous.Fields[0].Text)) {
-			r.NotData = "rows with only a remark"
+		if (isPhrase(r) || strings.HasPrefix(label, "# ")) &&
+			(previous.NotData != "" || r.Number > previous.Number+1 || amount.MatchString(previous.Fields[0].Text)) && t.first("remark") {
+			t.addf("warning: %s is read as a record; if %s is a remark, remove it", r.Position, textfile.Quote(label))
 		}
 		return
 	}
 	// The label alone is not enough, because "Total" is also a name, and a category in statistics.
-	last, repeated := next == nil || next.NotData != "" || isRemark(next), label == t.totalLabel
+	last, repeated := next == nil || next.NotData != "" || isPhrase(next) && next.Number > r.Number+1, label == t.totalLabel
 	switch t.totalLabel = strings.Clone(label); {
 	case repeated:
-	case last && differsAsTotals(previous, r, at):
+	case last && !hasOnly(r, at) && differsAsTotals(previous, r, at):
 		r.NotData = "rows of totals"
 	default:
-		t.note(fmt.Sprintf("warning: %s starts with %s, but is read as a record", r.Position, textfile.Quote(label)))
+		t.addf("warning: %s starts with %s, but is read as a record", r.Position, textfile.Quote(label))
 	}
 }
 

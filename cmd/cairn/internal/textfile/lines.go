@@ -21,6 +21,7 @@ type Lines struct {
 	Limit  int // the maximum length of a line or row, in bytes
 	Number int // of the last line
 	buf    []byte
+	replay *Lines // if set, precedes In
 }
 
 // LinesOf returns a reader of the lines of a text.
@@ -35,6 +36,13 @@ func TooLong(limit int) error { return fmt.Errorf("the record is longer than %d 
 // ends without one.
 func (l *Lines) Next() (line []byte, end string, err error) {
 	const window = 1 << 10 // bounds the search for an LF in a file that has none
+	if l.replay != nil {
+		if line, end, err = l.replay.Next(); err == nil {
+			l.Number++
+			return line, end, nil
+		}
+		l.replay = nil
+	}
 	l.buf = l.buf[:0]
 	for end == "" {
 		if _, err := l.In.Peek(1); err != nil {

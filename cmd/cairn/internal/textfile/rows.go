@@ -35,8 +35,16 @@ type Rows struct {
 	Lines     *Lines
 	Separator byte
 	// Padded is set if separators are followed by spaces that are not part of the cells.
-	Padded  bool
-	Quoting Quoting
+	Padded    bool
+	Quoting   Quoting
+	Null      string // if not empty, the text of a null cell, without quotes and before unescaping
+	Nulls     []int  // the indexes of such cells in the last row
+	KeepText  bool   // enables Text and Resync
+	Backslash bool   // the last row has a backslash
+
+	raw      []byte // see Text
+	start    int    // the first line of the current row
+	replayed int    // the last line that Resync has put back
 
 	cells []string
 	rest  string // the unread part of the current line
@@ -46,9 +54,13 @@ type Rows struct {
 
 // Next returns the cells of a row. The slice is valid until the next call.
 func (r *Rows) Next() ([]string, error) {
-	r.cells, r.size = r.cells[:0], 0
+	r.cells, r.Nulls, r.raw = r.cells[:0], r.Nulls[:0], r.raw[:0]
+	r.start, r.size, r.Backslash = r.Lines.Number+1, 0, false
 	if err := r.nextLine(); err != nil {
 		return nil, err
+	}
+	if r.Quoting == PostgresText && r.rest == postgresEnd {
+		return nil, r.expectEnd()
 	}
 	for {
 		cell, err := r.cell()
@@ -68,9 +80,28 @@ func (r *Rows) Next() ([]string, error) {
 // Terminated reports whether the last row has a line end.
 func (r *Rows) Terminated() bool { return r.end != "" }
 
+// Text returns the last row as it is written, with its line end.
+func (r *Rows) Text() string { return string(r.raw) }
+
+// Resync cuts the last row to its first line after a QuoteError, so that Next returns the rows that
+// a stray quote has joined to it. A line is put back only once, which keeps the time linear.
+func (r *Rows) Resync() {
+	if r.Lines.Number == r.start || r.start < r.replayed {
+		return
+	}
+	replay := LinesOf(r.Text())
+	line, end, _ := replay.Next()
+	r.raw, r.replayed = r.raw[:len(line)+len(end)], r.Lines.Number
+	r.Lines.replay, r.Lines.Number = replay, r.start
+}
+
 func (r *Rows) nextLine() error {
 	line, end, err := r.Lines.Next()
 	r.rest, r.end, r.size = string(line), end, r.size+len(line)+len(end)
+	r.Backslash = r.Backslash || strings.IndexByte(r.rest, '\\') >= 0
+	if r.KeepText {
+		r.raw = append(append(r.raw, line...), end...)
+	}
 	if end == "" {
 		r.rest = strings.TrimSuffix(r.rest, EndOfText)
 	}
@@ -81,6 +112,17 @@ func (r *Rows) nextLine() error {
 func (r *Rows) cell() (string, error) {
 	if r.Padded {
 		r.rest = strings.TrimLeft(r.rest, " ")
+	}
+	if r.Null != "" && strings.HasPrefix(r.rest, r.Null) {
+		written := r.rest
+		if r.plain() == r.Null {
+			r.Nulls = append(r.Nulls, len(r.cells))
+			return r.Null, nil
+		}
+		r.rest = written
+	}
+	if r.Quoting == PostgresText {
+		return r.escaped()
 	}
 	if r.rest == "" || r.rest[0] != '"' || r.Quoting == NoQuotes {
 		return r.plain(), nil
@@ -136,7 +178,7 @@ func (r *Rows) quoted() (string, error) {
 		case err != nil:
 			return "", err
 		case r.size > r.Lines.Limit:
-			return "", fmt.Errorf("%w, or the quote before %s is never closed", TooLong(r.Lines.Limit), Quote(cell.String()))
+			return "", QuoteError{fmt.Errorf("%w, or the quote before %s is never closed", TooLong(r.Lines.Limit), Quote(cell.String()))}
 		}
 	}
 }

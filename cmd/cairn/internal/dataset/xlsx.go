@@ -1,0 +1,211 @@
+package dataset
+
+import (
+	"archive/zip"
+	"bytes"
+	"cmp"
+	"encoding/xml"
+	"errors"
+	"fmt"
+	"io"
+	"path"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/xuri/excelize/v2"
+
+	"github.com/cairndb/cairn/cmd/cairn/internal/textfile"
+)
+
+// A workbook is a zip archive of XML parts that refer to each other (ECMA-376). Its cells refer to
+// a table of shared strings, and only a cell's style distinguishes a date from a number.
+//
+// excelize decodes only the metadata. Its iterator of rows returns neither the types nor the styles
+// of cells, ends without an error at corrupt XML, and needs memory for each shared string.
+
+// Limits of the unpacked parts of a workbook, in bytes.
+const (
+	maxSheetSize    = 2 << 30 // also for the shared strings
+	maxMetadataSize = 8 << 20
+)
+
+// workbook has the data that is needed to interpret the cells of any sheet.
+type workbook struct {
+	archive      *archive
+	sheets       []sheet
+	formats      []numberFormat // by style
+	strings      sharedStrings
+	date1904     bool
+	uncalculated bool // the writer has asked Excel to calculate all formulas
+}
+
+type sheet struct {
+	name, part string
+	hidden     bool
+}
+
+func corruptWorkbook(format string, args ...any) error {
+	return fmt.Errorf("the workbook is corrupt: "+format, args...)
+}
+
+func readWorkbook(a *archive, o Options, fn func(*Record) error) error {
+	if err := o.allowOnly("a workbook", "--header", "--sheet"); err != nil {
+		return err
+	}
+	w := &workbook{archive: a, strings: sharedStrings{free: sharedStringMemory}}
+	defer w.strings.close()
+	if err := w.load(); err != nil {
+		return err
+	}
+	s, err := w.choose(o)
+	if err != nil {
+		return err
+	}
+	return w.readSheet(s, o, fn)
+}
+
+func (w *workbook) open(part string, limit int64) (io.Reader, error) {
+	f := w.archive.find(part)
+	if f == nil {
+		return nil, corruptWorkbook("%s is missing", textfile.Quote(part))
+	}
+	return w.archive.open(f, limit, "save the sheet as CSV")
+}
+
+// relationships are the references from one part to others.
+type relationships struct {
+	byType     map[string]string // by the last element of the type's URL
+	worksheets map[string]string // by ID
+}
+
+// relationshipsOf returns those of the archive itself if part is empty.
+func (w *workbook) relationshipsOf(part string) (relationships, error) {
+	all := relationships{map[string]string{}, map[string]string{}}
+	dir, name := path.Split(part)
+	in, err := w.open(dir+"_rels/"+name+".rels", maxMetadataSize)
+	if err != nil {
+		return all, err
+	}
+	err = newXMLStream(in).each("Relationship", func(e xml.StartElement) error {
+		target, absolute := strings.CutPrefix(attribute(e, "Target"), "/")
+		if !absolute {
+			target = path.Join(dir, target)
+		}
+		if kind := path.Base(attribute(e, "Type")); kind == "worksheet" {
+			all.worksheets[attribute(e, "Id")] = target
+		} else {
+			all.byType[kind] = target
+		}
+		return nil
+	})
+	return all, err
+}
+
+// load reads everything but the sheets.
+func (w *workbook) load() error {
+	root, err := w.relationshipsOf("")
+	if err != nil {
+		return err
+	}
+	main := root.byType["officeDocument"]
+	if !strings.HasPrefix(strings.ToLower(main), "xl/") || Ext(main) != ".xml" {
+		return errors.New("the file is a binary workbook or another Office document: save it as .xlsx or CSV")
+	}
+	parts, err := w.relationshipsOf(main)
+	if err != nil {
+		return err
+	}
+	f, err := w.openMetadata(map[string]string{"_rels/.rels": "_rels/.rels", main: main, "xl/styles.xml": parts.byType["styles"]})
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	for _, s := range f.WorkBook.Sheets.Sheet {
+		if part := parts.worksheets[s.ID]; part != "" { // not a chart
+			w.sheets = append(w.sheets, sheet{s.Name, part, cmp.Or(s.State, "visible") != "visible"})
+		}
+	}
+	w.formats = numberFormatsOf(f)
+	w.date1904 = f.WorkBook.WorkbookPr != nil && f.WorkBook.WorkbookPr.Date1904
+	w.uncalculated = f.WorkBook.CalcPr != nil && f.WorkBook.CalcPr.FullCalcOnLoad
+	// Some writers refer to the shared strings even if there are none.
+	part := cmp.Or(parts.byType["sharedStrings"], "xl/sharedStrings.xml")
+	if w.archive.find(part) == nil {
+		return nil
+	}
+	in, err := w.open(part, maxSheetSize)
+	if err != nil {
+		return err
+	}
+	return w.strings.load(newXMLStream(in))
+}
+
+// openMetadata passes only some parts to excelize, which unpacks all that it is given. The keys of
+// parts are the names that it expects.
+func (w *workbook) openMetadata(parts map[string]string) (*excelize.File, error) {
+	var subset bytes.Buffer
+	z := zip.NewWriter(&subset)
+	for name, part := range parts {
+		if part == "" {
+			continue
+		}
+		in, err := w.open(part, maxMetadataSize)
+		if err != nil {
+			return nil, err
+		}
+		out, err := z.CreateHeader(&zip.FileHeader{Name: name, Method: zip.Store})
+		if err == nil {
+			_, err = io.Copy(out, in)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	if err := z.Close(); err != nil {
+		return nil, err
+	}
+	f, err := excelize.OpenReader(&subset)
+	if err != nil {
+		return nil, corruptWorkbook("%w", err)
+	}
+	return f, nil
+}
+
+// choose returns the sheet that the options name, or else the only visible one that has values.
+func (w *workbook) choose(o Options) (chosen sheet, err error) {
+	var names, filled []string
+	for _, s := range w.sheets {
+		names = append(names, s.name)
+	}
+	if o.Sheet != "" {
+		if at := slices.IndexFunc(names, func(name string) bool { return strings.EqualFold(name, o.Sheet) }); at >= 0 {
+			return w.sheets[at], nil
+		}
+		if n, _ := strconv.Atoi(o.Sheet); n > 0 && n <= len(names) {
+			return w.sheets[n-1], nil
+		}
+		return sheet{}, fmt.Errorf("--sheet: there is no sheet %s; the sheets are: %s", textfile.Quote(o.Sheet), quoteAll(names))
+	}
+	const maxProbed = 20 // an empty sheet must be read to its end
+	for i, s := range w.sheets {
+		if s.hidden {
+			o.Note(fmt.Sprintf("ignored: the hidden sheet %s, which --sheet can select", textfile.Quote(s.name)))
+			continue
+		}
+		if i < maxProbed {
+			// An error is reported when the sheet is read.
+			if rows, err := w.sample(s, 0, 1); len(rows) == 0 && err == nil {
+				continue
+			}
+		}
+		chosen, filled = s, append(filled, s.name)
+	}
+	switch len(filled) {
+	case 0:
+		return sheet{}, errors.New("the workbook is empty")
+	case 1:
+		return chosen, nil
+	}
+	return sheet{}, fmt.Errorf("the workbook has %d sheets (%s): select one with --sheet", len(filled), quoteAll(filled))
+}
