@@ -145,8 +145,6 @@ func (t *csvReader) checkWidth(r *Record, cells []string) error {
 		t.checkUnnamed(cells, r.Position)
 	case n == 1:
 		r.NotData = "lines without a separator"
-	case strings.HasPrefix(cells[0], "# "):
-		r.NotData = "comments"
 	case !t.rows.Terminated() && !t.sawShort:
 		return fmt.Errorf("the file is truncated: the last row has %d of %d cells", n, t.named)
 	case !t.sawShort:

@@ -134,15 +134,58 @@ func marshalThrift(t *testing.T, v any) []byte {
 	return p
 }
 
+func editFooter(t *testing.T, file []byte, change func(*parquetFooter)) []byte {
+	end := len(file) - 8
+	f := readFooter(sectionOf(file))
+	change(f)
+	return withFooter(file[4:end-int(binary.LittleEndian.Uint32(file[end:]))], marshalThrift(t, f))
+}
+
+func TestPandasIndex(t *testing.T) {
+	for index, want := range map[string]string{
+		`"id","start":1001,"stop":1004,"step":1`: `"id":1003}`,
+		`"id","start":5,"stop":-2,"step":-3`:     `"id":-1}`,
+		`"id","start":0,"stop":4,"step":1`:       "does not match",
+		`"id","start":0,"stop":2,"step":1`:       "does not match",
+		`"UTC","start":0,"stop":3,"step":1`:      "the same name",
+		`null,"start":7,"stop":10,"step":1`:      "unnamed pandas index from 7",
+		`null,"start":0,"stop":3,"step":1`:       `Z"]}`,
+	} {
+		file := editFooter(t, parquetFixture(t, "times"), func(f *parquetFooter) {
+			f.Metadata = []keyValue{{"pandas", `{"index_columns":[{"kind":"range","name":` + index + "}]}"}}
+		})
+		wantText(t, describe("", sectionOf(file), Options{}, false), want)
+	}
+}
+
+func TestParquetRepeatedNames(t *testing.T) {
+	file := editFooter(t, parquetFixture(t, "times"), func(f *parquetFooter) { f.Schema[2].Name = "utc" })
+	wantText(t, describe("", sectionOf(file), Options{}, false), `"utc_1":"2030`)
+}
+
+func TestTimesSortAndKeepTheirKeys(t *testing.T) {
+	for path, zone := range map[string]string{"utc": "Z", "local": "", "Struct.at": "Z", "list.0": "Z"} {
+		previous := ""
+		err := Read("", sectionOf(parquetFixture(t, "times")), Options{}, func(r *Record) error {
+			f, _ := r.Lookup(path)
+			if want := "2030-01-01T00:00:20" + []string{"", ".5", ".52"}[r.Number-1] + zone; f.KeyText() != want {
+				t.Errorf("%s: got the key %s, want %s", path, f.KeyText(), want)
+			}
+			if path != "list.0" && (!f.Time || f.Text <= previous) {
+				t.Errorf("%s: %+v follows %s", path, f, previous)
+			}
+			previous = f.Text
+			return nil
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
 func TestParquetErrors(t *testing.T) {
 	file := parquetFixture(t, "encodings")
-	end := len(file) - 8
-	start := end - int(binary.LittleEndian.Uint32(file[end:]))
-	edit := func(change func(*parquetFooter)) []byte {
-		f := readFooter(sectionOf(file))
-		change(f)
-		return withFooter(file[4:start], marshalThrift(t, f))
-	}
+	edit := func(change func(*parquetFooter)) []byte { return editFooter(t, file, change) }
 	for i, test := range []struct {
 		want string
 		file []byte

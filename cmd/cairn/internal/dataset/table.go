@@ -1,6 +1,7 @@
 package dataset
 
 import (
+	"cmp"
 	"errors"
 	"io"
 	"slices"
@@ -19,6 +20,8 @@ type table struct {
 	plain  bool     // the format has no totals or footnotes
 
 	totalLabel string // of the last row that may have had totals
+	sampled    int    // the rows from which shapes is taken
+	shapes     []columnShape
 }
 
 // each calls fn for the records that read returns before io.EOF.
@@ -101,7 +104,7 @@ func (t *table) skipsHeader(cells []string, at Position) bool {
 
 // checkOrder fails if a row is the header of an appended table whose columns are in another order.
 func (t *table) checkOrder(cells []string) error {
-	if t.named > 1 && len(cells) == len(t.header) && cells[0] != "" && slices.Contains(t.header, cells[0]) &&
+	if t.named > 1 && len(cells) == len(t.header) && slices.Contains(t.header, cmp.Or(cells...)) &&
 		slices.Equal(slices.Sorted(slices.Values(cells)), slices.Sorted(slices.Values(t.header))) {
 		return errors.New("the row repeats the header in another order: load the two parts as separate files")
 	}

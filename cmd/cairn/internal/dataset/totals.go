@@ -39,12 +39,13 @@ func isPhrase(r *Record) bool {
 // distinguished from a record with one value, so it only gets a warning.
 func (t *table) classify(previous, r, next *Record) {
 	at := slices.IndexFunc(r.Fields, func(f Field) bool { return !f.IsEmpty() })
-	if at < 0 || t.plain || r.NotData != "" || len(previous.Fields) == 0 {
+	if at < 0 || t.plain || r.NotData != "" {
 		return
 	}
 	label := strings.TrimSpace(r.Fields[at].Text)
 	if !isTotalLabel(label) {
-		if (isPhrase(r) || strings.HasPrefix(label, "# ")) &&
+		t.addShapes(r)
+		if len(previous.Fields) > 0 && (isPhrase(r) || strings.HasPrefix(label, "# ")) &&
 			(previous.NotData != "" || r.Number > previous.Number+1 || amount.MatchString(previous.Fields[0].Text)) && t.first("remark") {
 			t.addf("warning: %s is read as a record; if %s is a remark, remove it", r.Position, textfile.Quote(label))
 		}
@@ -53,20 +54,37 @@ func (t *table) classify(previous, r, next *Record) {
 	// The label alone is not enough, because "Total" is also a name, and a category in statistics.
 	last, repeated := next == nil || next.NotData != "" || isPhrase(next) && next.Number > r.Number+1, label == t.totalLabel
 	switch t.totalLabel = strings.Clone(label); {
-	case repeated:
-	case last && !hasOnly(r, at) && differsAsTotals(previous, r, at):
+	case repeated, len(previous.Fields) == 0:
+	case last && !hasOnly(r, at) && t.differsAsTotals(r, at):
 		r.NotData = "rows of totals"
 	default:
 		t.addf("warning: %s starts with %s, but is read as a record", r.Position, textfile.Quote(label))
 	}
 }
 
-// differsAsTotals reports whether a row lacks cells that the previous one has, or has its label
-// below a number or a code.
-func differsAsTotals(previous, r *Record, label int) bool {
-	for i, f := range r.Fields[:min(len(r.Fields), len(previous.Fields))] {
-		above := previous.Fields[i]
-		if f.IsEmpty() && !above.IsEmpty() || i == label && strings.ContainsFunc(above.Text, unicode.IsDigit) {
+// columnShape records the kinds of cells that a column has had.
+type columnShape struct{ empty, withoutDigits bool }
+
+func (t *table) addShapes(r *Record) {
+	const maxSampled = 1000
+	if t.sampled++; t.sampled > maxSampled {
+		return
+	}
+	for i, f := range r.Fields {
+		if i == len(t.shapes) {
+			t.shapes = append(t.shapes, columnShape{})
+		}
+		s := &t.shapes[i]
+		s.empty = s.empty || f.IsEmpty()
+		s.withoutDigits = s.withoutDigits || !f.IsEmpty() && !strings.ContainsFunc(f.Text, unicode.IsDigit)
+	}
+}
+
+// differsAsTotals reports whether a row lacks a cell that the first rows all have, or has its label
+// in a column of numbers or codes.
+func (t *table) differsAsTotals(r *Record, label int) bool {
+	for i, f := range r.Fields[:min(len(r.Fields), len(t.shapes))] {
+		if f.IsEmpty() && !t.shapes[i].empty || i == label && !t.shapes[i].withoutDigits {
 			return true
 		}
 	}

@@ -128,7 +128,9 @@ func (w *workbook) load() error {
 	}
 	w.formats = numberFormatsOf(f)
 	w.date1904 = f.WorkBook.WorkbookPr != nil && f.WorkBook.WorkbookPr.Date1904
-	w.uncalculated = f.WorkBook.CalcPr != nil && f.WorkBook.CalcPr.FullCalcOnLoad
+	if calc := f.WorkBook.CalcPr; calc != nil && calc.FullCalcOnLoad != nil {
+		w.uncalculated = *calc.FullCalcOnLoad
+	}
 	// Some writers refer to the shared strings even if there are none.
 	part := cmp.Or(parts.byType["sharedStrings"], "xl/sharedStrings.xml")
 	if w.archive.find(part) == nil {

@@ -55,3 +55,12 @@ duckdb.sql("""COPY (SELECT
     INTERVAL '14 months 3 days 1.5 seconds' AS interval, 2::DOUBLE AS double, [1.5::DECIMAL(18, 3)] AS wide,
     MAP {[1]: 'a'} AS pairs
 ) TO 'duckdb.parquet'""")
+
+times = [dt.datetime(2030, 1, 1, 0, 0, 20, 1000 * ms) for ms in (0, 500, 520)]
+utc = pa.timestamp("ms", "UTC")
+write("times", {
+    "utc": pa.array(times, utc),
+    "local": times,
+    "struct": pa.array([{"at": t} for t in times], pa.struct([("at", utc)])),
+    "list": pa.array([[t] for t in times], pa.list_(utc)),
+})
