@@ -73,7 +73,7 @@ func TestSuggestedKeysReplaceNothing(t *testing.T) {
 
 func TestLoadReportsIndexFailures(t *testing.T) {
 	testnode.Parallel(t)
-	target := testnode.StartCairn(t, "--total-memory", "128mb")
+	target := testnode.StartCairn(t, "--total-memory", "256mb")
 	load, node := loadInto(t, target), dial(t, target)
 	path := saveData(t, "a.jsonl", `{"id":1,"n":1,"g":"1,2","v":[1,2]}
 {"id":2,"n":"many"}
