@@ -197,7 +197,7 @@ func (c *loadCmd) load(out *output, l *load.Loader, in *input) error {
 	}
 	report := loadReport{DryRun: c.DryRun, Commands: loaded, Failed: failed, Skipped: in.left.Skipped, Preview: in.preview}
 	if d := in.dataset; d != nil {
-		if report.Index, report.Rejected = d.Index(), d.Rejected(); err == nil {
+		if report.Index, report.Rejected = d.IndexInUse(), d.Rejected(); err == nil {
 			report.KeyCounts, report.IndexFailures = d.Counts(), d.IndexFailures
 		}
 	}

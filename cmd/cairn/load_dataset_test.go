@@ -61,7 +61,7 @@ func TestLoadAndSearchTable(t *testing.T) {
 	}
 	load(exitFailure, `c.csv, --key: there is no column "id"`, path, saveData(t, "c.csv", "sku,n\na,1\n"), "--key", "p:#{id}")
 	load(exitFailure, "records with a repeated key", path, path, "--key", "p:#{id}")
-	load(exitOK, "3 keys loaded", path, path, "--key", "p:#{id}", "--partial")
+	load(exitOK, "(3 nodes): 0 new, 3 replaced", path, path, "--key", "p:#{id}", "--partial")
 }
 
 func TestLoadTableOffline(t *testing.T) {

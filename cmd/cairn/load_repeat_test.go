@@ -1,6 +1,7 @@
 package main
 
 import (
+	"archive/zip"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -71,6 +72,16 @@ func TestSuggestedKeysReplaceNothing(t *testing.T) {
 	load(exitOK, "2 new, 0 replaced", dir, "--key", suggest(dir))
 }
 
+func TestSuggestedKeyNamesArchiveMember(t *testing.T) {
+	var archive strings.Builder
+	w := zip.NewWriter(&archive)
+	member, _ := w.Create("2030/orders.csv")
+	fmt.Fprint(member, "id,n\n1,a\n")
+	_ = w.Close()
+	_, _, stderr := runCommand("load", "--dir", t.TempDir(), saveData(t, "shop.zip", archive.String()), "--member", "2030/orders.csv")
+	mentions(t, stderr, "'shop-2030-order:#{id}'")
+}
+
 func TestLoadReportsIndexFailures(t *testing.T) {
 	testnode.Parallel(t)
 	target := testnode.StartCairn(t, "--total-memory", "256mb")
@@ -88,6 +99,7 @@ func TestLoadReportsIndexFailures(t *testing.T) {
 		load(exitOK, "0 replaced\n", path, "--as", as, "--key", "other-"+as+":#{id}")
 		load(exitOK, `rejects 2 records because of the field "n"`, path, "--as", as, "--key", as+":#{id}", "--dry-run")
 		load(exitOK, "; 4 indexing failures", path, "--as", as, "--key", as+":#{id}")
+		load(exitOK, `"FT.CREATE"`, path, "--as", as, "--key", as+":#{id}", "--index", as, "--json")
 		if n := mustReply(t, node, "FT.INFO", as).Field("num_docs").Int(); n != 1 {
 			t.Errorf("%s: the index has %d documents, want 1", as, n)
 		}
@@ -133,6 +145,7 @@ func TestLoadSavesRejects(t *testing.T) {
 	if err := json.Unmarshal([]byte(stdout), &report); err != nil || code != exitOK || report.Rejected != 2 {
 		t.Errorf("got exit code %d, %s, %v", code, stdout, err)
 	}
+	load(exitFailure, "another key prefix", path, "--key", "n:#{#}", "--rejects", rejects, "--dry-run")
 	load(exitOK, "1 key loaded", saveData(t, "c.csv", header+"1;1\r\n"), key, "--rejects", rejects)
 	has(rejects, "")
 }

@@ -179,6 +179,9 @@ func (d *Dataset) Records(yield func([]string) error) error {
 	if d.rejects != nil && (err == nil || d.rejects.records > 0) {
 		err = errors.Join(err, d.rejects.commit(d.left))
 	}
+	if d.Rejected() > 0 && len(d.mapper.KeyFields()) == 0 {
+		d.left.addRemark("note: load the corrected records with another key prefix, because #{#} starts at 1 in each load", false)
+	}
 	if err != nil {
 		return err
 	}

@@ -1,10 +1,12 @@
 package load
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -51,7 +53,11 @@ func AdvisePaths(ctx context.Context, paths []string, format dataset.Options) er
 }
 
 func (l *fileList) advise(name string, format dataset.Options) error {
-	advice, err := mapping.AdviseFrom(name, format, func(fn func(*dataset.Record) error) (err error) {
+	subject := name
+	if part := cmp.Or(format.Member, format.Sheet); part != "" { // one file has several tables
+		subject = strings.TrimSuffix(name, filepath.Ext(name)) + "-" + strings.NewReplacer("/", "-", " ", "-").Replace(part)
+	}
+	advice, err := mapping.AdviseFrom(subject, format, func(fn func(*dataset.Record) error) (err error) {
 		for i := 0; i < len(l.files) && err == nil; i++ {
 			err = l.readFile(l.files[i], l.files[i].pipe, format, fn)
 		}

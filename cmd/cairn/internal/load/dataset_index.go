@@ -49,6 +49,16 @@ func (d *Dataset) readIndex(conn *wire.Conn, name string) error {
 	return nil
 }
 
+// IndexInUse is like Index, but returns the definition of the named index if that already existed.
+func (d *Dataset) IndexInUse() []string {
+	for _, c := range d.indexes {
+		if c.name == d.options.Mapping.Index && d.Index() == nil {
+			return append([]string{createIndex, c.name}, c.schema.Args()...)
+		}
+	}
+	return d.Index()
+}
+
 // PrepareDataset creates the index of an examined dataset, unless dryRun is set. Queries therefore
 // see every key as soon as the load ends. An existing index is never replaced.
 func (l *Loader) PrepareDataset(d *Dataset, dryRun bool) error {
