@@ -3,6 +3,7 @@ package load
 import (
 	"cmp"
 	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -52,7 +53,8 @@ type fieldCheck struct {
 	input   schema.Input
 	typ     schema.FieldType
 	alone   *schema.Schema // has only this field
-	hint    int            // the position of the field's name in the previous HSET
+	member  string         // the name, if the path selects one member of the document's root
+	hint    int            // the field's position in the previous HSET, or among the previous members
 	failure IndexFailure
 }
 
@@ -71,10 +73,22 @@ func newIndexCheck(name string, s *schema.Schema) *indexCheck {
 			args = append(args, "NOINDEX") // skips the analysis of words
 		}
 		if alone, err := schema.Parse(args); err == nil {
-			c.fields = append(c.fields, &fieldCheck{input: s.Inputs()[i], typ: f.Type, alone: alone, failure: IndexFailure{Index: name, Field: f.Name}})
+			c.fields = append(c.fields, &fieldCheck{
+				input: s.Inputs()[i], typ: f.Type, alone: alone, member: rootMember(f.Identifier),
+				failure: IndexFailure{Index: name, Field: f.Name},
+			})
 		}
 	}
 	return c
+}
+
+var rootMemberPath = regexp.MustCompile(`^\$(?:\.([A-Za-z_]\w*)|\["([^"\\]+)"\])$`)
+
+func rootMember(path string) string {
+	if m := rootMemberPath.FindStringSubmatch(path); m != nil {
+		return m[1] + m[2]
+	}
+	return ""
 }
 
 // check counts a record under the first field that rejects it.
@@ -131,19 +145,35 @@ func (f *fieldCheck) isPlain(r *storedRecord) (plain bool) {
 		}
 		return plain || f.hint == 0
 	}
+	if r.parse(); f.member != "" { // a path would search the members once for each field
+		if f.hint < 0 || f.hint >= len(r.members) || string(r.members[f.hint].name) != f.member {
+			f.hint = slices.IndexFunc(r.members, func(m storedMember) bool { return string(m.name) == f.member })
+		}
+		return f.hint < 0 || f.alwaysFits(r.members[f.hint].kind)
+	}
 	plain = true
 	r.each(f.input.Path, func(_ json.Location, v json.Value) bool {
-		kind := v.Kind()
-		plain = kind.IsNumber() && f.typ == schema.Numeric || kind == json.String && (f.typ == schema.Text || f.typ == schema.Tag)
+		plain = f.alwaysFits(v.Kind())
 		return plain
 	})
 	return plain
 }
 
+func (f *fieldCheck) alwaysFits(kind json.Kind) bool {
+	return kind == json.Null || kind.IsNumber() && f.typ == schema.Numeric || kind == json.Bool && f.typ == schema.Tag ||
+		kind == json.String && (f.typ == schema.Text || f.typ == schema.Tag)
+}
+
+type storedMember struct {
+	name []byte
+	kind json.Kind
+}
+
 // storedRecord reads the values of a write as an index would read them from its key.
 type storedRecord struct {
 	write     []string
-	doc       json.Value // parsed on demand
+	doc       json.Value // see parse
+	members   []storedMember
 	text, buf []byte
 	eval      jsonpath.Evaluator
 }
@@ -163,13 +193,22 @@ func (r *storedRecord) find(name string) int {
 	return i
 }
 
-// each visits the matches of a path. An invalid document has none; its write reports the error.
+// parse sets doc and members once. An invalid document has no values; its write reports the error.
+func (r *storedRecord) parse() {
+	if r.doc.Exists() {
+		return
+	}
+	r.text, r.members = append(r.text[:0], r.write[3]...), r.members[:0]
+	if r.doc, r.buf, _ = json.ParseInto(r.buf[:0], r.text, json.Exact); r.doc.Exists() {
+		for c := r.doc.Cursor(0); c.Next(); {
+			r.members = append(r.members, storedMember{c.Name, c.Value.Kind()})
+		}
+	}
+}
+
+// each visits the matches of a path in the parsed document.
 func (r *storedRecord) each(path jsonpath.Path, visit func(json.Location, json.Value) bool) {
 	const maxSteps = 4 << 20
-	if !r.doc.Exists() {
-		r.text = append(r.text[:0], r.write[3]...)
-		r.doc, r.buf, _ = json.ParseInto(r.buf[:0], r.text, json.Exact)
-	}
 	if r.eval.Budget = maxSteps; r.doc.Exists() {
 		_ = r.eval.Each(path, r.doc, visit)
 	}
