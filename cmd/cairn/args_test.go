@@ -97,7 +97,7 @@ func TestEveryValueIsStrict(t *testing.T) {
 	t.Parallel()
 	// These flags accept an empty value, because it cannot widen the scope of an operation. The
 	// empty string is a valid key, and a valid value of some directives.
-	mayBeEmpty := []string{"user", "cacert", "cert", "cert-key", "identity", "key", "name-value"}
+	mayBeEmpty := []string{"user", "cacert", "cert", "cert-key", "identity", "key", "name-value", "request"}
 	parser := testParser(t, new(commandLine))
 	values := modelValues(parser, parser.Model.Node, nil)
 	if len(values) < 50 {

@@ -117,7 +117,7 @@ func startLocalProxy(ctx context.Context, l net.Listener, seedPort int, out io.W
 	if err != nil {
 		return nil, fmt.Errorf("proxy: %w", err)
 	}
-	fmt.Fprintf(out, "Proxy for clients that are not cluster-aware: redis-cli -p %d\n", l.Addr().(*net.TCPAddr).Port)
+	fmt.Fprintf(out, "Proxy for clients that are not cluster-aware: %s\n", l.Addr())
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	wg.Go(func() { p.Serve(ctx, l) })
@@ -126,21 +126,23 @@ func startLocalProxy(ctx context.Context, l net.Listener, seedPort int, out io.W
 
 // clusterAdvice suggests commands to try on a local cluster.
 func clusterAdvice(c devcluster.Config, backups string) string {
-	fail, restore := "", ""
+	self, fail, restore := shell.Quote(os.Args[0]), "", ""
 	if backups != "" {
-		restore = fmt.Sprintf("\nBack up:   %[1]s backup 127.0.0.1:%[2]d --name first, %[1]s backup list %[3]s", os.Args[0], c.Port, shell.Quote(backups))
+		restore = fmt.Sprintf("\nBack up:   %[1]s backup 127.0.0.1:%[2]d --name first, %[1]s backup list %[3]s", self, c.Port, shell.Quote(backups))
 	}
 	if c.Replicas > 0 {
 		fail = "\nFail:      kill -9 a primary's process (INFO server shows its process_id) and watch CLUSTER NODES: its replica takes over"
 	}
 	return fmt.Sprintf(`
-Connect:   redis-cli -c -p %[1]d
-Try:       SET greeting "hello, world"        (-c follows the redirect to the slot's owner)
+Connect:   %[2]s cli %[1]d
+     or:   redis-cli -c -p %[1]d
+Try:       SET greeting "hello, world"
            GET greeting
            CLUSTER NODES
+Console:   %[2]s console %[1]d
 Load:      %[2]s load --demo auto --addr 127.0.0.1:%[1]d
-Check:     %[2]s cluster status 127.0.0.1:%[1]d, redis-cli --cluster check 127.0.0.1:%[1]d%[3]s%[4]s
+Check:     %[2]s cluster status 127.0.0.1:%[1]d%[3]s%[4]s
 
 Ctrl-C stops the nodes. The data is kept, and the same command resumes the cluster.
-`, c.Port, os.Args[0], restore, fail)
+`, c.Port, self, restore, fail)
 }

@@ -14,6 +14,8 @@ func TestClusterUpAfterScaling(t *testing.T) {
 	port := freeRange(t, 2)
 	args := []string{"cluster", "up", "--nodes", "1", "--no-backup", "--port", fmt.Sprint(port), "--dir", filepath.Join(t.TempDir(), "cluster")}
 	up := startUp(t, args...)
+	up.waitFor(t, fmt.Sprintf(" cli %d\n", port))
+	up.waitFor(t, fmt.Sprintf(" console %d\n", port))
 	do(t, port, "SET", "greeting", "hello")
 	extra := testnode.StartClusterNodes(t, 1, "--cluster-node-timeout", "5000")[0]
 	cairn(t, exitOK, "cluster", "remove", loopback(port), loopback(port+1), "--yes")

@@ -36,7 +36,7 @@ func isClientCommand(args []string) bool {
 		// Standard input and the memory limit of an offline load belong to the whole process.
 		return !slices.ContainsFunc(args, func(arg string) bool { return arg == "-" || strings.HasPrefix(arg, "--dir") })
 	}
-	clients := []string{"backup", "cluster", "compare", "export", "keys", "ping", "restore"}
+	clients := []string{"backup", "cli", "cluster", "compare", "export", "keys", "ping", "restore"}
 	return len(args) > 1 && slices.Contains(clients, args[0]) && args[1] != "up"
 }
 

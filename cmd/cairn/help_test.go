@@ -1,6 +1,7 @@
 package main
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -19,5 +20,25 @@ func TestHelp(t *testing.T) {
 	}
 	if got := cairn(t, exitUsage, "help", "nosuch"); !strings.Contains(got, "nosuch") {
 		t.Errorf("cairn help nosuch prints %q", got)
+	}
+}
+
+func TestHelpGroupsEveryCommand(t *testing.T) {
+	t.Parallel()
+	var listed []string
+	_, rest, _ := runCommand("--help")
+	for _, task := range tasks {
+		_, rest, _ = strings.Cut(rest, "\n"+task.title)
+		for _, name := range task.commands {
+			if _, rest, _ = strings.Cut(rest, "\n  "+name+" "); rest == "" {
+				t.Fatalf("%q is not listed under %q", name, task.title)
+			}
+			listed = append(listed, "cairn "+name)
+		}
+	}
+	for _, leaf := range testParser(t, new(commandLine)).Model.Leaves(true) {
+		if !slices.Contains(listed, commandPath(leaf)) {
+			t.Errorf("tasks lacks %q", commandPath(leaf))
+		}
 	}
 }

@@ -38,7 +38,7 @@ type exitError struct {
 func (e exitError) Error() string { return e.err.Error() }
 func (e exitError) Unwrap() error { return e.err }
 
-// errReported makes the command fail without a message, because the log already has one.
+// errReported makes the command fail without a message, because its log or output has one.
 var errReported = errors.New("see the log")
 
 func usageError(format string, args ...any) error {
@@ -48,11 +48,12 @@ func usageError(format string, args ...any) error {
 type commandLine struct {
 	Server    serverCmd    `cmd:"" help:"Run a node: cairn server [redis.conf] [--directive value ...]"`
 	Cluster   clusterCmd   `cmd:"" help:"Manage a cluster: its status, nodes, slots, settings and users."`
+	CLI       cliCmd       `cmd:"" name:"cli" help:"Send commands to a node or cluster, or open a prompt."`
 	Console   consoleCmd   `cmd:"" help:"Serve the web console for a cluster or a node."`
 	Proxy     proxyCmd     `cmd:"" help:"Serve a whole cluster at one address, for clients that are not cluster-aware."`
 	Ping      pingCmd      `cmd:"" help:"Check whether a node responds, for liveness and readiness probes."`
 	Keys      keysCmd      `cmd:"" help:"Show which prefixes use the disk, delete keys by pattern, or show earlier values of a key."`
-	Export    exportCmd    `cmd:"" help:"Export keys as JSON Lines or CSV, from a node, a cluster or a backup."`
+	Export    exportCmd    `cmd:"" help:"Export keys as JSON Lines, CSV or Parquet, from a node, a cluster or a backup."`
 	Load      loadCmd      `cmd:"" aliases:"import" help:"Bulk-load a node or cluster from a file, standard input, a running Redis or a demo data set."`
 	Compare   compareCmd   `cmd:"" help:"Verify that two servers or clusters (Redis, Valkey or Cairn) hold the same data."`
 	Backup    backupCmd    `cmd:"" help:"Create, list, verify and prune backups."`
@@ -72,7 +73,8 @@ type commandLine struct {
 
 const description = `Cairn is a durable, disk-backed cluster database that speaks the Redis protocol.
 
-  cairn cluster up          run a local test cluster: three primaries with one replica each
+  cairn cluster up          run a local test cluster of six nodes
+  cairn cli 7000            open a prompt on that cluster
   cairn server cairn.conf   run one node
 
 Exit codes: 0 success, 1 failure, 2 invalid usage or configuration, 3 corruption found.
@@ -123,18 +125,12 @@ func dispatch(args []string, out *output) error {
 	return runKong(args, out)
 }
 
-type helpCmd struct {
-	Command []string `arg:"" optional:"" help:"The command, such as cluster status. Omit it to list all commands."`
-}
-
-func (c helpCmd) Run(out *output) error { return dispatch(append(c.Command, "--help"), out) }
-
 // helpPrinted is the panic value that unwinds out of kong after it has printed help.
 type helpPrinted struct{}
 
 // newParser returns a parser for one command line, whose values it stores in cli.
 func newParser(cli *commandLine, out *output) (*kong.Kong, error) {
-	return kong.New(cli, kong.Name("cairn"), kong.Description(description), kong.UsageOnError(),
+	return kong.New(cli, kong.Name("cairn"), kong.Description(description), kong.UsageOnError(), kong.Help(printHelp),
 		kong.ConfigureHelp(kong.HelpOptions{Compact: true, WrapUpperBound: 110}), kong.PostBuild(strictValues),
 		kong.Writers(out.stdout, out.stderr), kong.Exit(func(int) { panic(helpPrinted{}) }), kong.Bind(out, &cli.Access),
 		kong.Vars{"version": "cairn " + programVersion(), "backup_url": urlHelp})

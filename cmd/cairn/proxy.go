@@ -39,7 +39,7 @@ Transactions, scripts and blocking commands must keep to one slot, unless you us
 MSET and DEL are atomic only per slot.
 
   cairn proxy 7000 --listen 127.0.0.1:6379
-  redis-cli MSET a 1 b 2`
+  cairn cli 6379 MSET a 1 b 2`
 }
 
 func (c *proxyCmd) Run(out *output, access *accessFlags) error {

@@ -22,6 +22,7 @@ var ranks = map[string]int{
 	"engine/json/jsonpath":   5,
 	"engine/wake":            0,
 	"engine/codec":           0,
+	"internal/syntax":        20,
 	"internal/secret":        0,
 	"cluster/network":        0,
 	"cluster/network/simnet": 5,

@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -74,16 +75,16 @@ func TestManualClients(t *testing.T) {
 }
 
 // TestManualTour runs the commands that docs/getting-started.md shows after a "$ " prompt, on free
-// ports and in a temporary directory. Only a soak run adds and removes a shard.
+// ports and in a temporary directory, and then the README's commands for data. Only a soak run adds
+// and removes a shard.
 func TestManualTour(t *testing.T) {
 	testnode.Parallel(t)
-	testnode.Peer(t, "redis-cli")
 	testnode.Peer(t, "bash")
 	port, err := testnode.FreePorts(9)
 	if err != nil {
 		t.Fatal(err)
 	}
-	env := []string{"PATH=" + os.Getenv("PATH"), "HOME=" + os.Getenv("HOME"), "XDG_CACHE_HOME=" + t.TempDir()}
+	env := []string{"PATH=" + tourPath(t), "HOME=" + os.Getenv("HOME"), "XDG_CACHE_HOME=" + t.TempDir()}
 	sh := &tourShell{t: t, dir: t.TempDir(), port: port, env: env}
 	if err := os.Mkdir(filepath.Join(sh.dir, "bin"), 0o755); err != nil {
 		t.Fatal(err)
@@ -91,9 +92,11 @@ func TestManualTour(t *testing.T) {
 	if err := os.Symlink(testnode.Binary(t), filepath.Join(sh.dir, "bin", "cairn")); err != nil {
 		t.Fatal(err)
 	}
-	page := regexp.MustCompile(`\b700[0-8]\b`).ReplaceAllStringFunc(manualPage(t, "getting-started.md"), func(s string) string {
-		return strconv.Itoa(port + int(s[3]-'0'))
-	})
+	docs, err := filepath.Abs("../../docs")
+	if err := errors.Join(err, os.Symlink(docs, filepath.Join(sh.dir, "docs"))); err != nil {
+		t.Fatal(err)
+	}
+	page := sh.withPorts(manualPage(t, "getting-started.md"))
 	if !soak.Enabled { // the remaining sections migrate thousands of slots
 		var found bool
 		if page, _, found = strings.Cut(page, "\n## Add a shard\n"); !found {
@@ -108,13 +111,38 @@ func TestManualTour(t *testing.T) {
 		command, _, _ := strings.Cut(step[1], " #")
 		sh.step(strings.TrimSpace(command), step[2])
 	}
+
+	var out string
+	for _, command := range readmeCommand.FindAllString(sh.withPorts(manualPage(t, "../README.md")), -1) {
+		out += sh.run(command)
+	}
+	if !strings.Contains(out, "product:1\n") {
+		t.Errorf("the README's search does not find the chair:\n%s", out)
+	}
+	t.Run("redis-cli", func(t *testing.T) {
+		out, err := exec.Command(testnode.Peer(t, "redis-cli"), "-c", "-p", strconv.Itoa(port), "get", "user:1").Output()
+		if string(out) != "Ada\n" {
+			t.Errorf("got %q, %v", out, err)
+		}
+	})
+}
+
+// tourPath returns a directory with the only programs that the tour may use.
+func tourPath(t *testing.T) string {
+	dir := t.TempDir()
+	for _, name := range []string{"go", "cat", "date", "mkdir", "sleep"} {
+		if err := os.Symlink(testnode.Peer(t, name), filepath.Join(dir, name)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return dir
 }
 
 var (
 	tourStep       = regexp.MustCompile("(?m)^\\$ (.*)\n((?:[^$`].*\n)*)") // a command and its output
 	tourChange     = regexp.MustCompile(`^bin/cairn cluster (add|remove|replace|failover) `)
 	tourAssignment = regexp.MustCompile(`^(\w+)=\$\((.*)\)$`)
-	tourDecoration = regexp.MustCompile(`^\(\w+\) |"`)          // redis-cli prints these only at a terminal
+	readmeCommand  = regexp.MustCompile(`(?m)^bin/cairn (cli|load|export) .*`)
 	tourNumber     = regexp.MustCompile(`[0-9a-f]*\d[0-9a-f]*`) // IDs and counts vary
 )
 
@@ -125,6 +153,12 @@ type tourShell struct {
 	port        int
 	env         []string
 	stopCluster func() // like Ctrl-C in the terminal that runs "make cluster"
+}
+
+func (sh *tourShell) withPorts(page string) string {
+	return regexp.MustCompile(`\b700[0-8]\b`).ReplaceAllStringFunc(page, func(s string) string {
+		return strconv.Itoa(sh.port + int(s[3]-'0'))
+	})
 }
 
 func (sh *tourShell) step(command, shown string) {
@@ -142,7 +176,9 @@ func (sh *tourShell) step(command, shown string) {
 		if err := lacksLines(sh.run(command+" --yes"), strings.ReplaceAll(shown, "Proceed? [y/N] y\n", "")); err != nil {
 			sh.t.Fatal(err)
 		}
-	case strings.HasPrefix(command, "redis-cli"), strings.HasPrefix(command, "bin/cairn cluster status"):
+	case strings.HasPrefix(command, "bin/cairn cli "): // the page shows the output at a terminal
+		sh.retry(strings.Replace(command, " cli ", " cli --no-raw ", 1), shown)
+	case strings.HasPrefix(command, "bin/cairn ping"), strings.HasPrefix(command, "bin/cairn cluster status"):
 		sh.retry(command, shown)
 	default:
 		sh.run(command)
@@ -180,7 +216,7 @@ func (sh *tourShell) retry(line, shown string) {
 func lacksLines(out, shown string) error {
 	got := tourNumber.ReplaceAllString(out, "N")
 	for want := range strings.Lines(shown) {
-		if want != "...\n" && !strings.Contains(got, tourNumber.ReplaceAllString(tourDecoration.ReplaceAllString(want, ""), "N")) {
+		if want != "...\n" && !strings.Contains(got, tourNumber.ReplaceAllString(want, "N")) {
 			return fmt.Errorf("the output lacks %q:\n%s", want, out)
 		}
 	}

@@ -18,8 +18,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/cairndb/cairn/internal/syntax"
 	"github.com/cairndb/cairn/server/command"
-	"github.com/cairndb/cairn/server/command/arg"
 	"github.com/cairndb/cairn/server/handlers"
 	"github.com/cairndb/cairn/tools/difftest/differences"
 )
@@ -118,7 +118,7 @@ func renderCommands(rows []*command.Command) ([]byte, error) {
 			group = c.Group
 			fmt.Fprintf(&out, "\n## %s\n\n| command | description | complexity | since | compatibility |\n|---|---|---|---|---|\n", groups[rank(group)].title)
 		}
-		fmt.Fprintf(&out, "| `%s` | %s | %s | %s | %s |\n", cell(usage(c)), cell(c.Summary), cell(c.Complexity), c.Since, compatible)
+		fmt.Fprintf(&out, "| `%s` | %s | %s | %s | %s |\n", cell(syntax.Usage(c.Name, c.Args)), cell(c.Summary), cell(c.Complexity), c.Since, compatible)
 	}
 	out.WriteString(missing())
 	return out.Bytes(), nil
@@ -145,61 +145,5 @@ func cell(s string) string {
 	return strings.ReplaceAll(strings.ReplaceAll(s, "|", `\|`), "\n", " ")
 }
 
-// usage returns the command's syntax in the notation of the Redis documentation.
-func usage(c *command.Command) string {
-	return strings.ToUpper(words(c)) + arguments(c.Args, " ")
-}
-
 // words returns the command's name as a client sends it.
 func words(c *command.Command) string { return strings.ReplaceAll(c.Name, "|", " ") }
-
-func arguments(args []arg.Doc, between string) string {
-	var out strings.Builder
-	for i := range args {
-		if i > 0 || between == " " {
-			out.WriteString(between)
-		}
-		out.WriteString(argument(&args[i]))
-	}
-	return out.String()
-}
-
-func argument(a *arg.Doc) string {
-	var s string
-	switch a.Type {
-	case "pure-token":
-		s = cmp.Or(a.Token, `""`)
-	case "oneof":
-		s = arguments(a.Args, "|")
-		if !a.Optional || a.Multiple || a.Token != "" {
-			s = "<" + s + ">"
-		}
-		s = withToken(a.Token, s)
-	case "block":
-		s = withToken(a.Token, strings.TrimPrefix(arguments(a.Args, " "), " "))
-	default:
-		s = withToken(a.Token, cmp.Or(a.Display, a.Name))
-	}
-	if a.Multiple {
-		s += " [" + repeated(a, s) + " ...]"
-	}
-	if a.Optional {
-		s = "[" + s + "]"
-	}
-	return s
-}
-
-// repeated returns the syntax of further occurrences of the argument s.
-func repeated(a *arg.Doc, s string) string {
-	if a.Token == "" || a.MultipleToken {
-		return s
-	}
-	return strings.TrimPrefix(s, a.Token+" ")
-}
-
-func withToken(token, s string) string {
-	if token == "" {
-		return s
-	}
-	return token + " " + s
-}

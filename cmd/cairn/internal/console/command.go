@@ -9,12 +9,16 @@ import (
 	"sync"
 	"time"
 
+	"github.com/cairndb/cairn/cmd/cairn/internal/replyfmt"
 	"github.com/cairndb/cairn/server/resp"
 	"github.com/cairndb/cairn/server/wire"
 )
 
 // commandTimeout limits the duration of a command.
 const commandTimeout = 10 * time.Second
+
+// maxText limits the displayed size of a reply.
+const maxText = 256 << 10
 
 // movedRouter follows MOVED. ASK occurs only for single keys of a slot that Redis's tools are
 // migrating, and is shown to the user instead.
@@ -59,10 +63,10 @@ func (c *Console) command(s *session, r *http.Request) (any, error) {
 		request[i] = string(w)
 	}
 	if slices.Contains([]string{"subscribe", "psubscribe", "ssubscribe"}, strings.ToLower(request[0])) {
-		return nil, httpError{http.StatusBadRequest, strings.ToUpper(request[0]) + " needs a persistent connection: use the Pub/sub tab, or redis-cli"}
+		return nil, httpError{http.StatusBadRequest, strings.ToUpper(request[0]) + " needs a persistent connection: use the Pub/sub tab, or cairn cli"}
 	}
 	if slices.Contains(statefulCommands, strings.ToLower(request[0])) {
-		return nil, httpError{http.StatusBadRequest, strings.ToUpper(request[0]) + " needs a persistent connection: use redis-cli. (To select a database, use the menu next to the command line.)"}
+		return nil, httpError{http.StatusBadRequest, strings.ToUpper(request[0]) + " needs a persistent connection: use cairn cli. (To select a database, use the menu next to the command line.)"}
 	}
 	info := c.describe(r.Context(), s, request)
 	why := danger(request, info)
@@ -113,7 +117,7 @@ func (c *Console) run(ctx context.Context, s *session, addr string, follow bool,
 	case err != nil:
 		out.Text = "(error) " + err.Error()
 	default:
-		out.Text = replyText(v)
+		out.Text = replyfmt.Abridged(request, v, maxText)
 	}
 	return out
 }

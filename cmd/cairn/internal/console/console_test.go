@@ -319,7 +319,7 @@ func TestOneNode(t *testing.T) {
 	if got := v.failure("value", m{"key": []byte("gone")}); !strings.Contains(got, "no longer exists") {
 		t.Error(got)
 	}
-	if got := v.failure("command", m{"line": "MONITOR"}); !strings.Contains(got, "redis-cli") {
+	if got := v.failure("command", m{"line": "MONITOR"}); !strings.Contains(got, "cairn cli") {
 		t.Error(got)
 	}
 	if got := v.failure("node", m{"node": "127.0.0.1:1"}); !strings.Contains(got, "no node of this cluster") {

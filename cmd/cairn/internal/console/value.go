@@ -144,7 +144,7 @@ func (out *value) readString(conn *wire.Conn, key, from string, _ int) error {
 	}
 	text := v.Text
 	if end := first + int64(len(text)); end < out.Length {
-		text = wholeRunes(text)
+		text = human.WholeRunes(text)
 		out.Next = strconv.FormatInt(first+int64(len(text)), 10)
 	}
 	out.Rows = append(out.Rows, []cell{cellOf(text, stringPageSize)})

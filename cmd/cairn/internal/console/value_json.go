@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/cairndb/cairn/cmd/cairn/internal/human"
 	"github.com/cairndb/cairn/engine/json"
 	"github.com/cairndb/cairn/server/wire"
 )
@@ -238,7 +239,7 @@ func (n jsonNode) describe(rows []jsonRow) ([]jsonRow, error) {
 			rows[i].Version = fmt.Sprint(sizeOnly, row.Kind, row.Length, sizes[i])
 		}
 		if len(row.Preview) > maxPreview {
-			rows[i].Preview = wholeRunes(row.Preview[:maxPreview]) + "…"
+			rows[i].Preview = human.WholeRunes(row.Preview[:maxPreview]) + "…"
 		}
 	}
 	return slices.DeleteFunc(rows, func(row jsonRow) bool { return row.Kind == "" }), nil

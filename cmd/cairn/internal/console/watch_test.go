@@ -125,7 +125,7 @@ func TestWords(t *testing.T) {
 			t.Errorf("%q: got %s, want %s", text, got, want)
 		}
 	}
-	if got := wholeRunes("aü"[:2]); got != "a" {
+	if got := human.WholeRunes("aü"[:2]); got != "a" {
 		t.Errorf("%q", got)
 	}
 }

@@ -72,3 +72,16 @@ func Quote(s string) string {
 	b.WriteByte('"')
 	return b.String()
 }
+
+// WholeRunes removes an incomplete UTF-8 sequence from the end of a truncated string.
+func WholeRunes(s string) string {
+	for back := 1; back < utf8.UTFMax && back <= len(s); back++ {
+		if c := s[len(s)-back]; utf8.RuneStart(c) {
+			if !utf8.FullRuneInString(s[len(s)-back:]) {
+				return s[:len(s)-back]
+			}
+			break
+		}
+	}
+	return s
+}

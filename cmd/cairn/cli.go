@@ -1,0 +1,104 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/alecthomas/kong"
+	"golang.org/x/term"
+
+	"github.com/cairndb/cairn/cmd/cairn/internal/client"
+	"github.com/cairndb/cairn/cmd/cairn/internal/replyfmt"
+)
+
+type cliCmd struct {
+	target  `embed:""`
+	Request []string `arg:"" optional:"" passthrough:"partial" allowempty:"" help:"A command and its arguments. Omit it for a prompt, or to read commands from standard input."`
+
+	DB      int           `name:"db" short:"n" placeholder:"N" help:"Select this database (default: 0)."`
+	Raw     bool          `xor:"format" help:"Print values unchanged, one per line. This is the default unless the output is a terminal."`
+	NoRaw   bool          `xor:"format" help:"Print types and quotes, as at a terminal."`
+	JSON    bool          `name:"json" xor:"format" help:"Use RESP3, and print each reply as one line of JSON."`
+	Timeout time.Duration `help:"The timeout for connecting and for each reply (default: 5s to connect, and no limit for replies)."`
+	History string        `env:"CAIRN_HISTORY" type:"path" placeholder:"FILE" help:"Save the prompt's history here instead of in ~/.cairn_history; /dev/null saves none."`
+
+	passwordFlag `embed:""`
+}
+
+// Help is shown by "cairn cli --help".
+func (cliCmd) Help() string {
+	return `Follows cluster redirections, and prints replies as redis-cli does. Put flags before the command: all words after
+its name are sent unchanged. Except at the prompt, the exit code is 1 if any reply is an error.
+
+  cairn cli 7000                         open a prompt
+  cairn cli 7000 INCRBY n -5             run one command
+  cairn cli 7000 --json HGETALL user:1
+  cairn cli 7000 < commands.txt          run one command per line
+  cairn cli 7000 help set                show a command's syntax`
+}
+
+func (c *cliCmd) Run(parsed *kong.Context, out *output, access *accessFlags) error {
+	switch {
+	case c.DB < 0:
+		return usageError("--db %d: must be 0 or more", c.DB)
+	case c.Timeout < 0:
+		return usageError("--timeout %v: must not be negative", c.Timeout)
+	}
+	addr, settings, err := access.resolveWithDBFlag(c.Addr, c.Password)
+	if err != nil {
+		return err
+	}
+	if len(c.Request) > 0 && c.Request[0] == "--" { // kong passes it through
+		c.Request = c.Request[1:]
+	} else {
+		c.warnOfLateFlags(parsed.Flags(), out)
+	}
+	if len(c.Request) > 0 {
+		settings.Pin = nil // a single command never reconnects
+	}
+	file, ok := out.stdout.(*os.File)
+	toTerminal := ok && term.IsTerminal(int(file.Fd()))
+	session := client.New(client.Options{
+		Endpoint: settings.Endpoint(addr), DB: c.DB, RESP3: c.JSON, Timeout: c.Timeout,
+		Format: c.format(toTerminal), Stdout: out.stdout, Stderr: out.stderr,
+	})
+	defer session.Close()
+	// No output is buffered, so signals can end the process, except at the prompt.
+	switch ctx := context.Background(); {
+	case len(c.Request) > 0:
+		err = session.Run(ctx, c.Request)
+	case out.terminal != nil && toTerminal:
+		err = session.Prompt(ctx, c.History)
+	default:
+		err = session.RunScript(ctx, os.Stdin)
+	}
+	if errors.Is(err, client.ErrReply) {
+		return errReported
+	}
+	return err
+}
+
+// warnOfLateFlags exists because all other commands accept flags after their arguments.
+func (c *cliCmd) warnOfLateFlags(flags []*kong.Flag, out *output) {
+	for _, word := range c.Request {
+		name, _, _ := strings.Cut(word, "=")
+		if slices.ContainsFunc(flags, func(f *kong.Flag) bool { return name == "--"+f.Name }) {
+			fmt.Fprintf(out.stderr, "cairn: sending %s as an argument; put flags before the command, or put -- there to hide this warning\n", name)
+		}
+	}
+}
+
+func (c *cliCmd) format(toTerminal bool) replyfmt.Format {
+	switch {
+	case c.JSON:
+		return replyfmt.JSON
+	case c.NoRaw, toTerminal && !c.Raw:
+		return replyfmt.Text
+	}
+	return replyfmt.Raw
+}
