@@ -78,6 +78,7 @@ func TestScripts(t *testing.T) {
 		{"PING\nquit\nSET never 1", "PONG\n", "<nil>"},
 		{"NOSUCH\nPING", "PONG\n", "a command failed"},
 		{"MULTI\nINCR k\nEXEC", "1) (error) ERR", "a command failed"},
+		{"RPUSH never a\rPING\r", "carriage return", "a command failed"},
 		{"SET never a\x00b", "NUL byte", "a command failed"},
 		{"MULTI\nSET never 1\nSET k \"open\nEXEC", "EXECABORT", "a command failed"},
 		{"MULTI\nSUBSCRIBE a b\nEXEC", "EXECABORT", "a command failed"},

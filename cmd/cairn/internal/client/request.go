@@ -42,6 +42,8 @@ func parseLine(line string) (request, error) {
 	switch {
 	case strings.Contains(line, "\x00"): // SplitArgs ignores the rest of the line
 		return request{}, errors.New(`the line contains a NUL byte: use UTF-8, and write the byte as "\x00"`)
+	case strings.Contains(strings.TrimSpace(line), "\r"): // further commands would become arguments
+		return request{}, errors.New(`the line contains a carriage return: end lines with LF or CRLF, and write the byte as "\r"`)
 	case !ok:
 		return request{}, errors.New("unbalanced quotes, or no space after a closing quote")
 	case len(words) == 0:
