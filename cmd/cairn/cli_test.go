@@ -46,10 +46,7 @@ func TestCLIArguments(t *testing.T) {
 func TestCLIRedirectsWithTLSAndLogin(t *testing.T) {
 	testnode.Parallel(t)
 	a := testnode.NewAuthority(t)
-	cert, key, err := a.Certify("loopback", "127.0.0.1") // rediss:// verifies the host
-	if err != nil {
-		t.Fatal(err)
-	}
+	cert, key := a.Issue(t, "localhost") // rediss:// verifies the host name
 	nodes, ports := startTLSNodes(t, a, 2, "--tls-cluster", "yes", "--tls-cert-file", cert, "--tls-key-file", key)
 	if err := testnode.FormCluster(nodes, waitTimeout); err != nil {
 		t.Fatal(err)
@@ -59,7 +56,7 @@ func TestCLIRedirectsWithTLSAndLogin(t *testing.T) {
 		cairn(t, exitOK, "cli", n.Addr(), "ACL", "SETUSER", "default", "-set")
 	}
 	for _, login := range []string{"--tls --user ada --password pw ", "rediss://ada:pw@"} {
-		args := append([]string{"cli", "--cacert", a.File, "--cert", cert, "--cert-key", key}, strings.Fields(login+loopback(ports[0])+" SET a 1")...)
+		args := append([]string{"cli", "--cacert", a.File, "--cert", cert, "--cert-key", key}, strings.Fields(fmt.Sprintf("%slocalhost:%d SET a 1", login, ports[0]))...)
 		poll.Succeeds(t, waitTimeout, func() error { // until gossip has spread the TLS ports
 			if code, out, errs := runCommand(args...); code != exitOK || out+errs != "OK\n" {
 				return fmt.Errorf("%s: exit code %d: %s%s", login, code, out, errs)
