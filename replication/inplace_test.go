@@ -46,6 +46,7 @@ func newTightPair(t *testing.T, change ...func(*node)) *tightPair {
 	p := &tightPair{a: newNode(t, "a", uncompressed, backlog, crashable)}
 	p.b = newNode(t, "b", append(change, uncompressed, p.fs.attach, func(n *node) { n.o.FS, n.o.FreeSpaceReserve = &p.fs, 1 })...)
 	p.b.followByName(p.a)
+	converge(t, p.a, p.b) // keys that arrive in a full synchronization would be in no blob file
 	p.a.put(0, tightKeys, 1000)
 	converge(t, p.a, p.b)
 	p.a.must(errors.Join(p.a.m.Store().Flush(t.Context()), p.b.m.Store().Flush(t.Context())))
