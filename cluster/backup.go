@@ -61,9 +61,13 @@ func soleOwnerRole(t *topology.Table, serving bool) backup.Role {
 	}
 }
 
-// AttachBackup makes a primary that has lost its last slot archive the rest of its log before it
-// joins another shard, which replaces that log.
-func (c *Cluster) AttachBackup(m *backup.Manager) { c.membership.finalArchive.backup.Store(m) }
+// AttachBackup keeps the backup free of gaps while shards are added and removed. A primary is backed
+// up before it imports its first slot. After it has lost its last one, it archives the rest of its
+// log before it joins another shard, which replaces that log.
+func (c *Cluster) AttachBackup(m *backup.Manager) {
+	c.firstBackup.backup.Store(m)
+	c.membership.finalArchive.backup.Store(m)
+}
 
 // handoverArchiveTimeout limits how long the backup storage delays the recovery from a disk fault.
 const handoverArchiveTimeout = time.Second

@@ -127,7 +127,7 @@ func (c *Cluster) assemble(formerAddr string) {
 	})
 	c.founder = &founder{env: e, group: c.group, role: c.role}
 	c.pending = newPendingGrants(e, c.group)
-	c.slotCommands = &slotCommands{env: e, group: c.group, pending: c.pending}
+	c.slotCommands = &slotCommands{env: e, group: c.group, pending: c.pending, firstBackup: &firstBackup{env: e}}
 	c.storage = &storageReporter{env: e, role: c.role, calls: c.peers.Calls(kindStorage, kindShard), changed: make(chan struct{}, 1)}
 	c.membership = &membership{env: e, group: c.group, role: c.role, storage: c.storage}
 	c.failover = &failover{

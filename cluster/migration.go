@@ -17,14 +17,15 @@ import (
 
 // Migrations returns the operations that atomic slot migration needs from the cluster.
 func (c *Cluster) Migrations() migrate.Cluster {
-	return &migrations{env: c.group.env, group: c.group, channel: c.peers.Channel(kindMove)}
+	return &migrations{env: c.group.env, group: c.group, channel: c.peers.Channel(kindMove), firstBackup: c.firstBackup}
 }
 
 // migrations implements migrate.Cluster.
 type migrations struct {
 	env
-	group   *groupClient
-	channel *peers.Channel
+	group       *groupClient
+	channel     *peers.Channel
+	firstBackup *firstBackup
 }
 
 func (m *migrations) DialMove(ctx context.Context, to slotmap.NodeID) (net.Conn, error) {
@@ -83,6 +84,9 @@ func (m *migrations) MoveTarget(set *slotmap.Set, to slotmap.NodeID) (slotmap.No
 // MayImport returns an error if this node cannot import the slots from another node. The two nodes'
 // tables may differ.
 func (m *migrations) MayImport(set *slotmap.Set, from slotmap.NodeID) error {
+	if err := m.firstBackup.await(); err != nil {
+		return err
+	}
 	t := m.table.Lock()
 	defer m.table.Unlock()
 	if !t.Formed() {

@@ -18,6 +18,11 @@ func (c *slotCommands) Migrate(slot uint16, to string) error {
 
 // Import marks a slot as IMPORTING from a node.
 func (c *slotCommands) Import(slot uint16, from string) error {
+	for c.firstBackup.await() != nil {
+		if err := c.tasks.WaitContext().Err(); err != nil {
+			return err
+		}
+	}
 	return c.awaitMark(c.ImportNoWait(slot, from))
 }
 

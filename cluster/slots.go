@@ -14,8 +14,9 @@ import (
 // error texts match Redis's, without "ERR ". They return after nodes.conf has been saved.
 type slotCommands struct {
 	env
-	group   *groupClient
-	pending *pendingGrants
+	group       *groupClient
+	pending     *pendingGrants
+	firstBackup *firstBackup
 }
 
 func singleSlot(slot uint16) *slotmap.Set {

@@ -58,6 +58,10 @@ func (a *archiver) attach(ctx context.Context, store *engine.Store, role *Role) 
 	if skip {
 		a.addHole(end, "the node ran without backup-url after its log had lost records")
 	}
+	if head == nil && role.Slots == "" {
+		// A new shard is needed for a restore from its first piece on, so its checkpoint comes first.
+		_, _ = a.m.snapshots.begin(ctx) // which records a failure
+	}
 	a.m.snapshots.wake()
 	return nil
 }

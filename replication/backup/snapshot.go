@@ -223,6 +223,25 @@ func (m *Manager) Snapshot(ctx context.Context) (*SnapshotRun, error) {
 	return m.snapshots.begin(ctx)
 }
 
+// AwaitRestorable blocks until the line that this node archives can be restored to the present. It
+// takes a snapshot if there is no usable one.
+func (m *Manager) AwaitRestorable(ctx context.Context) error {
+	now := m.now()
+	if err := m.waitArchive(ctx, func(s *archived) bool { return s.wall >= now+s.skew }); err != nil {
+		return err
+	}
+	role := m.o.Line.BackupRole()
+	last, err := m.snapshots.findNewest(ctx, m.o.Store(), &role)
+	if err != nil || last != nil && m.requireLogSince(last.Start) == nil {
+		return err
+	}
+	r, err := m.snapshots.begin(ctx)
+	if err != nil {
+		return err
+	}
+	return r.Wait(ctx)
+}
+
 func (s *snapshotter) begin(ctx context.Context) (*SnapshotRun, error) {
 	s.mu.Lock()
 	r := s.running
