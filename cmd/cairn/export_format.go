@@ -20,7 +20,7 @@ type tableFlags struct {
 	Columns     []string `group:"Table flags" placeholder:"FIELD" help:"Write only these fields, in this order (default: all)."`
 	KeyColumn   string   `group:"Table flags" placeholder:"NAME" help:"The name of the column for the keys, or none (default: _key)."`
 	Verbatim    bool     `group:"Table flags" help:"Write text exactly as stored. CSV gets no apostrophes before formulas, and Parquet infers no types from text."`
-	EmptyAsNull bool     `group:"Table flags" help:"Write empty fields as null, as most programs read the empty cells of a CSV file."`
+	EmptyAsNull *bool    `group:"Table flags" negatable:"" help:"Write empty fields as null (default: only in Parquet, for hashes without missing fields, as loaded from CSV)."`
 	Partial     bool     `group:"Table flags" help:"Succeed even if matching keys of other types are omitted."`
 }
 
@@ -28,18 +28,18 @@ type tableFlags struct {
 var exportFormats = map[string]record.Format{
 	"jsonl": record.JSONL, "ndjson": record.JSONL, "json": record.JSONL,
 	"csv":     record.CSV,
-	"parquet": record.Parquet, "parq": record.Parquet, "pq": record.Parquet,
+	"parquet": record.Parquet,
 }
 
-// The extensions of formats that an export does not write.
+// The extensions that suggest a format, but select none.
 var (
 	compressedExtensions = strings.Fields("gz zst bz2 xz zip")
-	foreignExtensions    = strings.Fields(`xlsx xlsm xlsb xls ods numbers tsv tab psv arrow feather ipc avro orc h5 pkl bson msgpack
+	foreignExtensions    = strings.Fields(`xlsx xlsm xlsb xls ods numbers tsv tab psv parq pq arrow feather ipc avro orc h5 pkl bson msgpack
 		rdb aof resp sql sqlite sqlite3 db duckdb dbf geojson xml html htm yaml yml toml md pdf docx tar tgz 7z rar gzip zstd lz4 br snappy`)
 )
 
-// format returns the format that the flags and the file's name select. Only an explicit format
-// other than Parquet may contradict the name, with a warning.
+// format returns the format that the flags and the file's name select. If the name suggests another
+// format, an export of keys at most warns, because existing scripts depend on it.
 func (c *exportCmd) format(out *output) (record.Format, error) {
 	extension := strings.ToLower(strings.TrimPrefix(filepath.Ext(c.Output), "."))
 	explicit, named := exportFormats[strings.ToLower(c.Format)], exportFormats[extension]
@@ -53,12 +53,12 @@ func (c *exportCmd) format(out *output) (record.Format, error) {
 	case slices.Contains(compressedExtensions, extension):
 		return "", usageError("--output %s: the export is not compressed; omit --output and pipe it to a program such as gzip", c.Output)
 	case named == format, named == "" && !slices.Contains(foreignExtensions, extension):
-	case explicit == "":
-		return "", usageError("--output %s: cannot write .%s files; use .jsonl, .csv or .parquet (for a spreadsheet, .csv with --table)", c.Output, extension)
-	case named == record.Parquet || format == record.Parquet:
+	case explicit == "" && c.Table:
+		return "", usageError("--output %s: name a table .csv (for a spreadsheet) or .parquet, or pass --format", c.Output)
+	case named != "" && (c.Table || format == record.Parquet):
 		return "", usageError("--format %s contradicts the name of %s; change one of them", c.Format, c.Output)
-	default:
-		fmt.Fprintf(out.stderr, "warning: %s is written as %s, despite its name\n", c.Output, format)
+	case explicit == "":
+		fmt.Fprintf(out.stderr, "warning: %s is written as JSON Lines, despite its name; for a table, name it .parquet, or .csv with --table\n", c.Output)
 	}
 	return format, nil
 }
@@ -66,7 +66,7 @@ func (c *exportCmd) format(out *output) (record.Format, error) {
 // tableOptions returns nil unless the export is a table. terminal is set if it goes to a terminal.
 func (c *exportCmd) tableOptions(format record.Format, terminal bool) (*table.Options, error) {
 	switch isTable := c.Table || format == record.Parquet; {
-	case !isTable && (len(c.Columns) > 0 || c.KeyColumn != "" || c.Verbatim || c.EmptyAsNull || c.Partial):
+	case !isTable && (len(c.Columns) > 0 || c.KeyColumn != "" || c.Verbatim || c.EmptyAsNull != nil || c.Partial):
 		return nil, usageError("--columns, --key-column, --verbatim, --empty-as-null and --partial require --table")
 	case !isTable:
 		return nil, nil

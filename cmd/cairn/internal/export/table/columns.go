@@ -21,14 +21,19 @@ type column struct {
 	id      int
 	lastRow int64 // the last row that has the field, from 1
 
-	values, empty int64 // excluding nulls
+	values        int64 // excluding nulls
+	emptyCells    bool  // a hash has empty text
+	emptyStrings  bool  // a document has
 	binary        bool  // a value is not UTF-8
+	cells         bool  // a value has kindCell
+	indexedAsText bool  // in a TEXT or TAG field
 }
 
 func (c *column) observe(v value) {
 	if c.values++; v.text == "" {
-		c.empty++
+		c.emptyCells, c.emptyStrings = c.emptyCells || v.inHash(), c.emptyStrings || !v.inHash()
 	}
+	c.cells = c.cells || v.kind == kindCell
 	c.binary = c.binary || !utf8.ValidString(v.text)
 }
 
@@ -38,7 +43,7 @@ type columnSet struct {
 	fields    []*column
 	byName    map[string]*column
 	nameBytes int
-	widest    int  // the largest number of fields in a row
+	widest    int  // the largest number of fields in a row that has kept their order
 	fixed     bool // the user has chosen the fields
 }
 
@@ -82,12 +87,30 @@ func (s *columnSet) orderLike(row []*column) {
 		return
 	}
 	s.widest = len(row)
-	latest := row[0].lastRow
+	s.reorder(row)
+}
+
+// reorder puts distinct columns in the given order, and leaves the others in their positions.
+func (s *columnSet) reorder(order []*column) {
+	moved := make([]bool, s.count)
+	for _, c := range order {
+		moved[c.id] = true
+	}
 	for i, c := range s.fields {
-		if c.lastRow == latest {
-			s.fields[i], row = row[0], row[1:]
+		if moved[c.id] {
+			s.fields[i], order = order[0], order[1:]
 		}
 	}
+}
+
+// isPacked reports whether a hash, whose values have size bytes, keeps the order of its fields
+// under the default of packed-max-bytes.
+func isPacked(row []*column, size int) bool {
+	const packedMaxBytes, fieldOverhead = 2 << 10, 4
+	for _, c := range row {
+		size += len(c.name) + fieldOverhead
+	}
+	return size < packedMaxBytes
 }
 
 // header returns the columns to write. Fields keep their names unless these are binary. All other

@@ -17,7 +17,7 @@ import (
 var signedNumber = regexp.MustCompile(`^ *[-+]([\d.]+(,-?[\d.]+)*([eE][-+]?\d+)?%?)? *$`)
 
 func needsGuard(text string) bool {
-	return record.StartsFormula(text) && !signedNumber.MatchString(text)
+	return record.StartsFormula(text) && !signedNumber.MatchString(text) && !isNonFinite(value{text: text})
 }
 
 // sniffedRows is the number of rows that readers examine, at least, to detect the dialect.

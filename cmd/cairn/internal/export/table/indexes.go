@@ -3,6 +3,7 @@ package table
 import (
 	"encoding/binary"
 	"math"
+	"slices"
 	"strconv"
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/export/record"
@@ -11,11 +12,12 @@ import (
 	"github.com/cairndb/cairn/engine/search/vector"
 )
 
-// index has the numeric and vector fields of a search index. It is the only record of their types,
-// because a hash stores bytes.
+// index is a search index of hashes. It is the only record of a table's schema, because a hash
+// stores bytes and omits nulls.
 type index struct {
 	*schema.Schema
-	fields map[string]*schema.Field
+	fields map[string]*schema.Field // the numeric and vector fields
+	rows   int64                    // that it covers
 }
 
 // AddIndex declares a search index, by the arguments that follow its name in FT.CREATE. It ignores
@@ -25,7 +27,7 @@ func (t *Table) AddIndex(db int, args []string) {
 	if err != nil || s.On != schema.OnHash {
 		return
 	}
-	x := index{s, map[string]*schema.Field{}}
+	x := &index{Schema: s, fields: map[string]*schema.Field{}}
 	for i := range s.Fields {
 		if f := &s.Fields[i]; f.Type == schema.Numeric || f.Type == schema.Vector {
 			x.fields[f.Identifier] = f
@@ -34,7 +36,7 @@ func (t *Table) AddIndex(db int, args []string) {
 	t.indexes[db] = append(t.indexes[db], x)
 }
 
-func (t *Table) indexesOf(r *record.Record) (covering []index) {
+func (t *Table) indexesOf(r *record.Record) (covering []*index) {
 	for _, x := range t.indexes[r.DB] {
 		if x.Covers([]byte(r.Key)) {
 			covering = append(covering, x)
@@ -43,7 +45,33 @@ func (t *Table) indexesOf(r *record.Record) (covering []index) {
 	return covering
 }
 
-func hashValue(indexes []index, e record.Element) value {
+// applyIndexes completes the columns from the indexes that cover every row. An index with a filter
+// or without a prefix may describe other keys.
+func (t *Table) applyIndexes() error {
+	for _, x := range t.indexes[t.lastDB] {
+		if t.rows == 0 || x.rows < t.rows || x.Filter != "" || slices.Contains(x.Prefixes, "") {
+			continue
+		}
+		var order []*column
+		for i := range x.Fields {
+			f := &x.Fields[i]
+			c, err := t.field(f.Identifier, order)
+			if err != nil {
+				return err
+			}
+			if c != nil && !slices.Contains(order, c) {
+				c.indexedAsText = c.cells && (f.Type == schema.Text || f.Type == schema.Tag)
+				order = append(order, c)
+			}
+		}
+		if !t.fixed && t.widest == 0 {
+			t.reorder(order)
+		}
+	}
+	return nil
+}
+
+func hashValue(indexes []*index, e record.Element) value {
 	for _, x := range indexes {
 		switch f := x.fields[e.Name]; {
 		case f == nil:

@@ -25,7 +25,7 @@ func (t *Table) noteColumns(format string, columns []*column) {
 }
 
 func (t *Table) noteOmissions() {
-	t.noteColumns("--columns names fields that no key has: %s", where(t.fields, func(c *column) bool { return c.lastRow == 0 }))
+	t.noteColumns("--columns names fields that no key has: %s", where(t.fields, func(c *column) bool { return t.fixed && c.lastRow == 0 }))
 	if t.expiring > 0 {
 		t.notes = append(t.notes, "the table omits the expiry of "+human.Count(t.expiring, "key", "keys"))
 	}

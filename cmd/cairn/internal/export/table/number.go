@@ -3,6 +3,7 @@ package table
 import (
 	"math"
 	"math/big"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -58,10 +59,17 @@ func toFloat(v value) (parquet.Value, bool) {
 	return parquet.FloatValue(float32(f)), v.kind == kindFloat32
 }
 
+// nonFinite has the names that DuckDB, PostgreSQL, Python and R write.
+var nonFinite = []string{"NaN", "nan", "inf", "-inf", "Inf", "-Inf", "Infinity", "-Infinity", "infinity", "-infinity"}
+
+func isNonFinite(v value) bool { return slices.Contains(nonFinite, v.text) }
+
 func toDouble(v value) (parquet.Value, bool) {
 	n, ok := splitNumber(v)
 	f, err := strconv.ParseFloat(v.text, 64)
 	switch {
+	case !ok && v.inHash():
+		ok = isNonFinite(v)
 	case !ok || err != nil, !n.exponent && math.Abs(f) > 1<<53 && n.fraction != "0":
 		ok = false
 	case v.kind != kindCell:

@@ -3,6 +3,7 @@ package table
 import (
 	"context"
 	"io"
+	"slices"
 
 	"github.com/parquet-go/parquet-go"
 )
@@ -15,15 +16,34 @@ const (
 	chunkSize    = 4 << 10 // the least memory for a column's pages
 )
 
+// mayNullEmptyText reports whether null can stand for the empty text of a column without loss,
+// because it has no other nulls. A document can hold null, so its empty strings always remain.
+func (t *Table) mayNullEmptyText(c *column) bool {
+	return t.EmptyAsNull == nil && !t.Verbatim && c.emptyCells && !c.emptyStrings && c.values == t.rows && !c.binary
+}
+
+// nulledColumns returns the columns whose empty text is written as null. cairn load stores an empty
+// CSV cell as empty text, which other programs read as null. A missing field or a binary value shows
+// that the source was not CSV, so text columns then keep their empty text.
+func (t *Table) nulledColumns(columns []*column, shapes []shape) (nulled []*column) {
+	likeCSV := !slices.ContainsFunc(t.fields, func(c *column) bool { return c.binary || c.cells && c.values < t.rows })
+	for i, c := range columns {
+		if t.mayNullEmptyText(c) && (shapes[i].isTyped() || likeCSV) {
+			nulled = append(nulled, c)
+		}
+	}
+	return nulled
+}
+
 // inferShapes returns the shape of each column.
-//
-// cairn load stores the empty cells of a CSV file as empty text. They do not prevent a type if the
-// column has no nulls, because null can then stand for them.
 func (t *Table) inferShapes(ctx context.Context, columns []*column) ([]shape, error) {
 	in, shapes := inference{verbatim: t.Verbatim}, make([]shape, len(columns))
+	for i, c := range columns {
+		shapes[i] = shape{name: c.name, indexedAsText: c.indexedAsText}
+	}
 	return shapes, t.eachRow(ctx, func(row []value) error {
 		for i, c := range columns {
-			if v := row[c.id]; v.text != "" || v.kind == kindString || c.values < t.rows || t.Verbatim {
+			if v := row[c.id]; v.text != "" || !t.mayNullEmptyText(c) {
 				in.observe(&shapes[i], v, 0)
 			}
 		}
@@ -37,15 +57,12 @@ func (t *Table) writeParquet(ctx context.Context, columns []*column, out io.Writ
 		return err
 	}
 	var l layout
-	var nulled []*column
 	var fields []*field
 	for i, c := range columns {
-		if shapes[i].name = c.name; c.empty > 0 && !c.binary && shapes[i].isTyped() {
-			nulled = append(nulled, c)
-		}
 		fields = append(fields, l.field(&shapes[i], []string{c.name}, c.binary))
 	}
-	t.noteColumns("empty text is written as null in %s; --verbatim keeps it", nulled)
+	nulled := t.nulledColumns(columns, shapes)
+	t.noteColumns("empty text is written as null in %s; --no-empty-as-null keeps it", nulled)
 
 	// Every reader supports Snappy, the PLAIN encoding and the first version of pages.
 	w := parquet.NewWriter(out, append(l.options,
@@ -95,10 +112,12 @@ func (s *shredder) add(f *field, v value, at levels) {
 		s.addLeaf(f, converted, at)
 		s.size += len(v.text)
 	case !f.isList:
-		i := 0
-		for _, member := range v.children {
+		members := make([]value, len(f.children))
+		for name, member := range v.children {
+			members[f.positions[name]] = member
+		}
+		for i, member := range members {
 			s.add(f.children[i], member, at)
-			i++
 		}
 	case v.text == "[]":
 		s.addNull(f, at)

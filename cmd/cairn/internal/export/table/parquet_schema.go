@@ -10,9 +10,10 @@ import (
 // field is a parquet.Field with the means to write its values. All fields are optional.
 type field struct {
 	parquet.Node
-	name     string
-	children []*field
-	isList   bool
+	name      string
+	children  []*field
+	isList    bool
+	positions map[string]int // in children, by name
 
 	leaf    int // the number of the leaf column, if there are no children
 	convert func(value) (parquet.Value, bool)
@@ -46,11 +47,11 @@ type layout struct {
 }
 
 func (l *layout) field(s *shape, path []string, binary bool) *field {
-	f := &field{name: s.name, isList: s.isList}
+	f := &field{name: s.name, isList: s.isList, positions: s.positions}
 	switch path = slices.Clip(path); {
 	case binary:
 		l.addLeaf(f, binaryType)
-	case s.children == nil, s.isList && s.longest*s.leaves() > maxListCost:
+	case !s.isNested():
 		l.addLeaf(f, s.scalarType())
 	case s.isList:
 		f.children = []*field{l.field(s.children[0], append(path, "list", "element"), false)}

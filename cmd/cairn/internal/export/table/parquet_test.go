@@ -24,7 +24,7 @@ func openParquet(t *testing.T, file string) *parquet.File {
 // Values are separated by |, and ~ is a missing one.
 func TestParquetTypes(t *testing.T) {
 	var members []string
-	for i := range 100 {
+	for i := range maxOptionalMembers + 1 {
 		members = append(members, fmt.Sprintf(`"%d":1`, i))
 	}
 	for _, test := range []struct{ source, values, leaves, changed string }{
@@ -41,14 +41,28 @@ func TestParquetTypes(t *testing.T) {
 		{"hash", strings.Repeat("9", 39), "STRING", ""},
 		{"hash", "1|", "INT(64,true)", "1|~"},
 		{"hash", "1||~", "STRING", ""},
-		{"hash", "a|", "STRING", ""},
+		{"hash", "a|", "STRING", "a|~"},
+		{"hash", "0.5|NaN|-inf", "DOUBLE", "0.5|~|~"}, // package dataset reads them as null
+		{"hash", "nan|inf", "STRING", ""},
+		{"hash", "infinity|2030-01-31|-infinity", "DATE", ""},
+		{"hash", "-infinity|2030-01-31T18:00:00", "TIMESTAMP(isAdjustedToUTC=false,unit=MICROS)", ""},
+		{"hash", "P14M2DT3.05S|P0M0DT0S", "INTERVAL", ""},
+		{"hash", "P0M0DT4294968S", "STRING", ""},
+		{"hash", `{"a":1}|{"b":1}|[]|`, "JSON", `{"a":1}|{"b":1}|[]|~`},
+		{"hash", `{"a":1}|{"b":1}|x`, "STRING", ""},
+		{"verbatim", `{"a":1}`, "STRING", ""},
+		{"json", `1|""`, "JSON", "1|"},
+		{"TAG", "94110|10001", "STRING", ""},
+		{"TAG", "1|9007199254740993", "INT(64,true)", ""},
+		{"TAG", "true", "BOOLEAN", ""},
+		{"TAG c AS n NUMERIC", "1", "INT(64,true)", ""},
 		{"hash", "true|false|~|true", "BOOLEAN", ""},
 		{"hash", "true|TRUE", "STRING", ""},
 		{"hash", "1969-12-31|0001-01-01", "DATE", ""},
 		{"hash", "2023-02-29", "STRING", ""},
-		{"hash", "00:00:01Z", "TIME(isAdjustedToUTC=true,unit=MICROS)", ""},
+		{"hash", "00:00:01.000001Z", "TIME(isAdjustedToUTC=true,unit=MICROS)", ""},
 		{"hash", "23:59:59.5", "TIME(isAdjustedToUTC=false,unit=MICROS)", ""},
-		{"hash", "9999-01-31T18:00:00Z", "TIMESTAMP(isAdjustedToUTC=true,unit=MICROS)", ""},
+		{"hash", "9999-01-31T18:00:00.000001Z", "TIMESTAMP(isAdjustedToUTC=true,unit=MICROS)", ""},
 		{"hash", "1960-01-31T18:00:00.123456789", "TIMESTAMP(isAdjustedToUTC=false,unit=NANOS)", ""},
 		{"hash", "9999-01-31T18:00:00.123456789", "STRING", ""},
 		{"hash", "2030-01-31T18:00:00.1234567891", "STRING", ""},
@@ -63,8 +77,11 @@ func TestParquetTypes(t *testing.T) {
 		{"json", `"1"|"2"`, "STRING", "1|2"},
 		{"json", `[1,"1"]`, "JSON", ""},
 		{"json", "0.5|9007199254740993", "DECIMAL(18,1)", "0.5|9007199254740993.0"},
-		{"json", `{"a":1,"b":null}|{"a":1}`, "JSON", ""},
-		{"json", `{"a":1}|{"b":1}`, "JSON", ""},
+		{"json", `{}|{"a":"x"}|{"b":true,"a":"y"}`, "STRING BOOLEAN", `{"a":null,"b":null}|{"a":"x","b":null}|{"a":"y","b":true}`},
+		{"json", `[{"a":"x"},{"b":[]}]`, "STRING STRING", `[{"a":"x","b":null},{"a":null,"b":[]}]`},
+		{"json", "{" + strings.Join(members[:20], "}|{") + "}", "JSON", ""},
+		{"json", "{}|{" + strings.Join(members, ",") + "}", "JSON", ""},
+		{"hash", `{"a":1,"b":2}|{"a":1,"a":2}`, "JSON", ""},
 		{"json", `{"a":1,"A":2}`, "JSON", ""},
 		{"json", `{}`, "JSON", ""},
 		{"json", `[1]|{"":1}`, "JSON", ""},
@@ -77,7 +94,7 @@ func TestParquetTypes(t *testing.T) {
 		{"VECTOR FLAT 6 TYPE FLOAT32 DIM 2 DISTANCE_METRIC L2", "\xcd\xcc\xcc\x3d", "BYTE_ARRAY", ""},
 	} {
 		table := newTable(t, Options{Verbatim: test.source == "verbatim"})
-		table.AddIndex(0, strings.Fields("SCHEMA c "+test.source))
+		table.AddIndex(0, strings.Fields("PREFIX 1 k SCHEMA c "+test.source))
 		for text := range strings.SplitSeq(test.values, "|") {
 			r := hash("c", text)
 			if text == "~" {
@@ -125,5 +142,25 @@ func TestRowGroupsAndStatistics(t *testing.T) {
 	}
 	if text, decimal := f.ColumnIndexes()[0], f.ColumnIndexes()[1]; string(text.MaxValues[0]) < long || decimal.MinValues[0][0] != 0x80 {
 		t.Error("the page index excludes values")
+	}
+}
+
+func TestEmptyTextInParquet(t *testing.T) {
+	for name, test := range map[string]struct {
+		Options
+		second *record.Record
+		want   string
+	}{
+		"like CSV":      {Options{}, hash("a", "x", "b", "y"), "~|x"},
+		"disabled":      {Options{EmptyAsNull: new(false)}, hash("a", "1", "b", "y"), "|1"},
+		"missing field": {Options{}, hash("a", "x"), "|x"},
+		"binary":        {Options{}, hash("a", "x", "b", "\xff"), "|x"},
+		"typed":         {Options{}, hash("a", "1"), "~|1"},
+		"document":      {Options{}, document(`{"a":"","b":"y"}`), "|"},
+	} {
+		file, notes := write(t, newTable(t, test.Options), record.Parquet, hash("a", "", "b", "y"), test.second)
+		if _, got := readColumn(t, file); got != test.want || strings.Contains(got, "~") != (notes != "") {
+			t.Errorf("%s: got %q with the notes %q", name, got, notes)
+		}
 	}
 }

@@ -1,6 +1,10 @@
 package table
 
 import (
+	"encoding/binary"
+	"math"
+	"regexp"
+	"strconv"
 	"strings"
 	"time"
 
@@ -21,7 +25,7 @@ var scalarTypes = func() []scalarType {
 		{parquet.Int(64), toInt64}, {parquet.Uint(64), toUint64},
 		{parquet.Leaf(parquet.FloatType), toFloat}, {parquet.Leaf(parquet.DoubleType), toDouble},
 		booleanType("true", "false"), booleanType("True", "False"), booleanType("TRUE", "FALSE"),
-		{parquet.Date(), toDate}, timeOfDayType(""), timeOfDayType("Z"),
+		{parquet.Date(), toDate}, timeOfDayType(""), timeOfDayType("Z"), {parquet.IntervalNode(), toInterval},
 	}
 	for _, layout := range []string{"2006-01-02T15:04:05", time.DateTime} {
 		for _, zone := range []string{"", "Z", "+00", "+00:00"} {
@@ -46,12 +50,27 @@ func booleanType(yes, no string) scalarType {
 	}}
 }
 
+func (v value) mayBeTime() bool { return v.kind == kindCell || v.kind == kindString }
+
+// infinity returns the sign of an infinite date or timestamp, or 0. DuckDB stores these as the
+// largest integer and its negation.
+func (v value) infinity() int64 {
+	switch {
+	case !v.mayBeTime():
+	case v.text == "infinity":
+		return 1
+	case v.text == "-infinity":
+		return -1
+	}
+	return 0
+}
+
 // parseTime parses a layout, an optional fraction of a second, and the literal zone. time.Parse
 // alone would accept an hour of one digit, and drop the digits after the ninth.
 func parseTime(v value, layout, zone string, unit time.Duration) (t time.Time, ok bool) {
 	text, hasZone := strings.CutSuffix(v.text, zone)
 	whole, fraction, _ := strings.Cut(text, ".")
-	if v.kind != kindCell && v.kind != kindString || !hasZone || len(whole) != len(layout) || len(fraction) > 9 {
+	if !v.mayBeTime() || !hasZone || len(whole) != len(layout) || len(fraction) > 9 {
 		return t, false
 	}
 	t, err := time.Parse(layout, text)
@@ -60,6 +79,9 @@ func parseTime(v value, layout, zone string, unit time.Duration) (t time.Time, o
 
 func toDate(v value) (parquet.Value, bool) {
 	const secondsPerDay = 24 * 60 * 60
+	if sign := v.infinity(); sign != 0 {
+		return parquet.Int32Value(int32(sign) * math.MaxInt32), true
+	}
 	t, ok := parseTime(v, time.DateOnly, "", time.Second)
 	return parquet.Int32Value(int32(t.Unix() / secondsPerDay)), ok
 }
@@ -73,10 +95,32 @@ func timeOfDayType(zone string) scalarType {
 
 func timestampType(layout, zone string, unit parquet.TimeUnit) scalarType {
 	return scalarType{parquet.TimestampAdjusted(unit, zone != ""), func(v value) (parquet.Value, bool) {
+		if sign := v.infinity(); sign != 0 {
+			return parquet.Int64Value(sign * math.MaxInt64), true
+		}
 		t, ok := parseTime(v, layout, zone, unit.Duration())
 		if unit.Duration() == time.Microsecond {
 			return parquet.Int64Value(t.UnixMicro()), ok
 		}
 		return parquet.Int64Value(t.UnixNano()), ok && time.Unix(0, t.UnixNano()).Equal(t)
 	}}
+}
+
+// interval matches months, days and seconds only in the form that cairn load stores.
+var interval = regexp.MustCompile(`^P(0|[1-9]\d*)M(0|[1-9]\d*)DT(0|[1-9]\d*)(?:\.(\d{0,2}[1-9]))?S$`)
+
+func toInterval(v value) (parquet.Value, bool) {
+	m := interval.FindStringSubmatch(v.text)
+	if m == nil || !v.mayBeTime() {
+		return parquet.Value{}, false
+	}
+	var p []byte
+	for _, digits := range []string{m[1], m[2], m[3] + (m[4] + "000")[:3]} {
+		n, err := strconv.ParseUint(digits, 10, 32)
+		if err != nil {
+			return parquet.Value{}, false
+		}
+		p = binary.LittleEndian.AppendUint32(p, uint32(n))
+	}
+	return parquet.FixedLenByteArrayValue(p), true
 }

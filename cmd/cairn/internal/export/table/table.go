@@ -27,8 +27,9 @@ type Options struct {
 	KeyColumn string   // the name of the column for the keys; empty to omit it
 	Columns   []string // the fields to write, in order; nil for all
 	// Verbatim disables the guard against formulas in CSV, and the conversion of text in Parquet.
-	Verbatim    bool
-	EmptyAsNull bool   // fields with empty text are null
+	Verbatim bool
+	// EmptyAsNull specifies whether fields with empty text are null. For nil, see nulledColumns.
+	EmptyAsNull *bool
 	Terminal    bool   // control characters in CSV are escaped
 	TempDir     string // empty for the system's
 }
@@ -39,7 +40,7 @@ type Table struct {
 	columnSet
 	key, db *column
 	spool   *spool
-	indexes map[int][]index // by database
+	indexes map[int][]*index // by database
 
 	rows, expiring int64
 	lastDB         int
@@ -54,7 +55,7 @@ type Table struct {
 
 // New returns an empty table.
 func New(o Options) (*Table, error) {
-	t := &Table{Options: o, indexes: map[int][]index{}}
+	t := &Table{Options: o, indexes: map[int][]*index{}}
 	t.key, t.db = t.newColumn(o.KeyColumn), t.newColumn("_db")
 	err := t.selectFields(o.Columns)
 	if err == nil {
@@ -90,7 +91,9 @@ func (t *Table) Add(r *record.Record) (err error) {
 	}
 	t.put(t.key, value{kindVerbatim, r.Key})
 	t.put(t.db, value{kindNumber, strconv.Itoa(r.DB)})
-	t.orderLike(t.row)
+	if r.Type != record.TypeHash || isPacked(t.row, t.rowSize) {
+		t.orderLike(t.row)
+	}
 	t.rows, t.row, t.rowSize = t.rows+1, t.row[:0], 0
 	return t.spool.endRow()
 }
@@ -99,6 +102,11 @@ var errRowSize = fmt.Errorf("a row of a table is limited to %d MiB: narrow --mat
 
 func (t *Table) addHash(r *record.Record) error {
 	indexes := t.indexesOf(r)
+	if !r.More {
+		for _, x := range indexes {
+			x.rows++
+		}
+	}
 	for _, e := range r.Elements {
 		if err := t.addField(e.Name, hashValue(indexes, e)); err != nil {
 			return err
@@ -130,7 +138,7 @@ func (t *Table) addField(name string, v value) error {
 	if t.rowSize += len(v.text); t.rowSize > maxRowSize {
 		return errRowSize
 	}
-	if t.EmptyAsNull && v.text == "" {
+	if t.EmptyAsNull != nil && *t.EmptyAsNull && v.text == "" {
 		v = value{}
 	}
 	t.row = append(t.row, c)
@@ -156,6 +164,9 @@ type Summary struct {
 
 // Write writes the table as record.CSV or record.Parquet. It can be called once.
 func (t *Table) Write(ctx context.Context, format record.Format, out io.Writer) (s Summary, err error) {
+	if err := t.applyIndexes(); err != nil {
+		return s, err
+	}
 	columns, counted := t.header(), &countingWriter{Writer: out}
 	if len(columns) == 0 {
 		return s, errNoColumns

@@ -69,13 +69,37 @@ func TestCSV(t *testing.T) {
 		"databases":      {Options{KeyColumn: "_key"}, rows{hash("_KEY", "1"), other}, "_key_2,_db,_KEY\nk,0,1\nk,3,2\n", "expiry of 1 key"},
 		"binary":         {Options{}, rows{hash("\xfe", `=\`), hash("\xfe", "a\xff")}, "\\xFE\n\\x3D\\x5C\na\\xFF\n", "escapes"},
 		"formulas":       {Options{}, formulas, "\"'=a\"\n-5\n\"'-1+2\"\n\"' @b\"\n\"-1.5,-2\"\n", "3 cells"},
+		"infinity":       {Options{}, rows{hash("a", "-inf", "b", "-inf+1")}, "a,b\n-inf,\"'-inf+1\"\n", "1 cell"},
 		"verbatim":       {Options{Verbatim: true}, formulas, "=a\n-5\n-1+2\n\" @b\"\n\"-1.5,-2\"\n", ""},
-		"empty as null":  {Options{EmptyAsNull: true}, rows{hash("a", "", "b", "1")}, "a,b\n,1\n", ""},
+		"empty as null":  {Options{EmptyAsNull: new(true)}, rows{hash("a", "", "b", "1")}, "a,b\n,1\n", ""},
 		"quoted header":  {Options{}, slices.Repeat(rows{hash("a", "1")}, 2000), "\"a\"\n" + strings.Repeat("1\n", 2000), ""},
 		"terminal":       {Options{Terminal: true}, rows{hash("a", "\x1b[0m")}, "a\n\\x1b[0m\n", ""},
 	} {
 		if got, notes := write(t, newTable(t, test.Options), record.CSV, test.rows...); got != test.want || !strings.Contains(notes, test.note) {
 			t.Errorf("%s: got %q with the notes %q", name, got, notes)
+		}
+	}
+}
+
+func TestColumnsOfLargeHashes(t *testing.T) {
+	large := hash("c", strings.Repeat("x", 3000), "a", "1")
+	const fields = " SCHEMA a TAG b TEXT c TEXT a AS words TEXT"
+	for _, test := range []struct {
+		index  string
+		second *record.Record
+		want   string
+	}{
+		{"", hash("a", "1", "c", "2"), "a,c"},
+		{"PREFIX 1 k" + fields, large, "a,b,c"},
+		{"PREFIX 1 k" + fields, hash("c", "1", "a", "2"), "c,a,b"},
+		{"PREFIX 1 other" + fields, large, "c,a"},
+		{"PREFIX 1 k FILTER 1>2" + fields, large, "c,a"},
+		{fields, large, "c,a"},
+	} {
+		table := newTable(t, Options{})
+		table.AddIndex(0, strings.Fields(test.index))
+		if got, notes := write(t, table, record.CSV, large, test.second); !strings.HasPrefix(got, test.want+"\n") || notes != "" {
+			t.Errorf("%s: got %.20q with the notes %q", test.index, got, notes)
 		}
 	}
 }

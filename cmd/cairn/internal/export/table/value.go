@@ -71,8 +71,11 @@ func (v value) isContainer() bool {
 	return len(gjson.Get(v.text, "@ugly").Raw) == len(v.text)
 }
 
+func (v value) inHash() bool { return v.kind == kindCell || v.kind == kindNumeric }
+
+// json returns v as JSON. A field of a hash must be a container.
 func (v value) json() []byte {
-	if v.kind < kindBool {
+	if v.kind == kindString {
 		return json.AppendQuoted(nil, []byte(v.text))
 	}
 	return []byte(v.text)
