@@ -23,8 +23,8 @@ func (t *Table) mayNullEmptyText(c *column) bool {
 }
 
 // nulledColumns returns the columns whose empty text is written as null. cairn load stores an empty
-// CSV cell as empty text, which other programs read as null. A missing field or a binary value shows
-// that the source was not CSV, so text columns then keep their empty text.
+// CSV cell as empty text, which other programs read as null. A missing field or a binary value
+// shows that the source was not CSV, so text columns then keep their empty text.
 func (t *Table) nulledColumns(columns []*column, shapes []shape) (nulled []*column) {
 	likeCSV := !slices.ContainsFunc(t.fields, func(c *column) bool { return c.binary || c.cells && c.values < t.rows })
 	for i, c := range columns {
