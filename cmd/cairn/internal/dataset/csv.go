@@ -54,7 +54,7 @@ func (t *csvReader) fail(err error) error { return fmt.Errorf("%s: %w", t.positi
 // nextRow returns the next row that is not empty, in UTF-8, or else the cause why that row is
 // malformed. Reading cannot continue after err.
 func (t *csvReader) nextRow() (cells []string, malformed, err error) {
-	for err == nil && !textfile.HasText(cells) {
+	for err == nil && !t.isRow(cells) {
 		t.line = t.rows.Lines.Number + 1
 		cells, err = t.rows.Next()
 	}
@@ -70,6 +70,11 @@ func (t *csvReader) nextRow() (cells []string, malformed, err error) {
 		}
 	}
 	return cells, nil, err
+}
+
+// isRow reports whether a line is more than spacing. COPY also writes rows of empty strings.
+func (t *csvReader) isRow(cells []string) bool {
+	return textfile.HasText(cells) || t.plain && (len(cells) > 1 || len(cells) == 1 && len(t.names) <= 1)
 }
 
 func (t *csvReader) readHeader(l layout) error {
@@ -101,7 +106,7 @@ func (t *csvReader) read(r *Record) error {
 	}
 	*r = Record{
 		Fields: r.Fields[:0], Position: t.position(), Table: true, Regional: t.rows.Separator == ';',
-		malformed: malformed, header: t.rawHeader, raw: t.rows.Text(),
+		malformed: malformed, csv: t, raw: t.rows.Text(),
 	}
 	if malformed != nil {
 		return nil
@@ -132,11 +137,14 @@ func (t *csvReader) setFields(r *Record, cells []string) {
 	}
 }
 
-// checkWidth accepts a row without its last cells, which some programs omit if they are empty.
+// checkWidth accepts a row without its last cells, which some programs omit if they are empty. A
+// stray line break or quote leaves such rows too, so they are rejected if they can be saved.
 func (t *csvReader) checkWidth(r *Record, cells []string) error {
 	switch n := len(cells); {
 	case t.plain && n != len(t.names):
 		return fmt.Errorf("the row has %d cells, but the table has %d columns", n, len(t.names))
+	case t.plain && !t.rows.Terminated():
+		t.addf("warning: line %d has no line end, which COPY always writes; the file may be truncated", t.line)
 	case n > len(t.names) && textfile.HasText(cells[t.named:]), n > len(t.names) && t.sawExact:
 		return fmt.Errorf("the row has %d cells, but the header has %d: put quotes around a cell that contains %q, or pass --header",
 			n, len(t.names), t.rows.Separator)
@@ -147,6 +155,8 @@ func (t *csvReader) checkWidth(r *Record, cells []string) error {
 		r.NotData = "lines without a separator"
 	case !t.rows.Terminated() && !t.sawShort:
 		return fmt.Errorf("the file is truncated: the last row has %d of %d cells", n, t.named)
+	case t.rows.KeepText:
+		return fmt.Errorf("the row has %d of %d cells: without --rejects, its last columns are read as empty", n, t.named)
 	case !t.sawShort:
 		t.sawShort = true
 		t.addf("warning: line %d has %d of %d cells; the last columns of such rows are read as empty", t.line, n, t.named)

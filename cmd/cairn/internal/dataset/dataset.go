@@ -163,7 +163,9 @@ func readText(name string, in *bufio.Reader, o Options, fn func(*Record) error) 
 		return errors.New("the file is empty")
 	case rdb.IsFile(head) && bytes.IndexByte(head, 0) >= 0: // not a header such as REDIS_KEY
 		return errors.New("an RDB file names its own keys: load it without --key")
-	case startOfMarkup.Match(head):
+	case bytes.HasPrefix(head, []byte("PGCOPY\n\xff")):
+		return errors.New("the file is in the binary format of PostgreSQL's COPY: export the table as CSV or text")
+	case o.Quoting != textfile.PostgresText && startOfMarkup.Match(head):
 		return errors.New("the file is XML or HTML: convert it to CSV or JSON")
 	case o.Reject != nil && o.Records == "" && (isJSON || mayBeJSON && strings.Contains(Ext(name), "json")) && isJSONLines(head):
 		return newJSONReader(in, charset, o, fn).lines()

@@ -3,6 +3,7 @@ package dataset
 import (
 	"fmt"
 	"io"
+	"net/url"
 	"strconv"
 	"strings"
 	"testing"
@@ -114,6 +115,37 @@ func TestPostgresRoundTrip(t *testing.T) {
 		})
 		if err != nil || n != len(cells) {
 			t.Fatalf("%q: %d rows, %v", content, n, err)
+		}
+	})
+}
+
+func TestPostgresFiles(t *testing.T) {
+	for content, want := range map[string]string{
+		"\n \na\n":             `line 1: {"column1":""}` + "\n" + `line 2: {"column1":" "}`,
+		"a\tb\n\n\t\n":         `"b"}` + "\n" + `line 3: {"column1":"","column2":""}`,
+		"<p><b>\x01\n":         `{"column1":"<p><b>\u0001"}`,
+		"sep=;\n":              `{"column1":"sep=;"}`,
+		"1\t100\n2\t1":         "line 2 has no line end",
+		"abc\x00\n":            "the file is binary",
+		"PGCOPY\n\xff\r\n\x00": "binary format of PostgreSQL",
+	} {
+		wantText(t, describe("", strings.NewReader(content), Options{Quoting: textfile.PostgresText, Header: NoHeader}, false), want)
+	}
+}
+
+func TestOriginalKeepsPartitions(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		value := rapid.StringOfN(rapid.RuneFrom([]rune("\\n\"\r\n é,")), 0, 5, -1).Draw(t, "value")
+		o := Options{Header: 1, Separator: ',', Reject: func(_ *Record, cause error) error { return cause }}
+		o.Quoting = rapid.SampledFrom([]textfile.Quoting{"", textfile.BackslashQuotes, textfile.PostgresText}).Draw(t, "quoting")
+		got, want := "", `{"p":`+strconv.Quote(value)+`,"column1":"0","a":"1"}`
+		err := Read("p="+url.PathEscape(value)+"/f", strings.NewReader(",a\n0,1\n"), o, func(r *Record) error {
+			header, text := r.Original()
+			got = describe("", strings.NewReader(header+text), o, false)
+			return nil
+		})
+		if err != nil || !strings.Contains(got, want) {
+			t.Fatalf("got %s, %v, want %s", got, err, want)
 		}
 	})
 }

@@ -3,6 +3,7 @@ package dataset
 import (
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"testing/fstest"
@@ -41,4 +42,12 @@ func TestFiles(t *testing.T) {
 		files, err := Files(dir+test.path, func(text string) { notes = append(notes, text) })
 		wantText(t, strings.ReplaceAll(fmt.Sprint(notes, files, err), dir, ""), test.want)
 	}
+}
+
+func TestFileLimit(t *testing.T) {
+	l := listing{files: slices.Repeat([]string{"a"}, maxFiles-1)}
+	if err := l.add("testdata/read", nil); err != nil {
+		t.Fatal(err)
+	}
+	wantText(t, fmt.Sprint(l.add("testdata/read", nil)), "more than 100000 files")
 }

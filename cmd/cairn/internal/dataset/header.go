@@ -41,6 +41,11 @@ func (r sampleRow) hasUnnamedIndex() bool {
 	return r.cells[0] == "" && !slices.Contains(r.cells[len(r.cells)-r.filled:], "")
 }
 
+// repeatsName reports whether adjacent cells after an unnamed index are equal.
+func (r sampleRow) repeatsName() bool {
+	return len(slices.Compact(slices.Clone(r.cells[len(r.cells)-r.filled:]))) < r.filled
+}
+
 func (r sampleRow) cell(i int) string {
 	if i < len(r.cells) {
 		return r.cells[i]
@@ -137,6 +142,10 @@ func guessHeader(rows []sampleRow) (header, rival int) {
 		case distinct && (i == first+1 || row.afterEmpty), wider && i == first+1 && isTitle:
 			return first, i
 		}
+	}
+	// pandas repeats the name of a group above each of its columns, and leaves the corner empty.
+	if below := rows[first+1:]; len(below) > 0 && title.hasUnnamedIndex() && title.repeatsName() && below[0].hasUnnamedIndex() && !startsWithData(below) {
+		return first, first + 1
 	}
 	isSetOff := first == 0 || title.afterEmpty || strings.HasPrefix(rows[first-1].cells[0], "#") || standsOut(rows, first, first)
 	// One word above two columns can also be the header of a single column, such as "Doe, Jo".

@@ -37,6 +37,10 @@ type reading struct {
 
 // findLayout determines the layout from the head of a file, which may be the complete file.
 func findLayout(head string, complete bool, ext string, o Options) (layout, error) {
+	// The first row of COPY may have any text but NUL, so it is no evidence of another layout.
+	if o.Quoting == textfile.PostgresText && o.Header == NoHeader && !strings.Contains(head, "\x00") {
+		return layout{separator: cmp.Or(o.Separator, '\t'), header: NoHeader}, nil
+	}
 	if end := strings.LastIndexAny(head, "\r\n"); !complete && end > 0 {
 		head = head[:end]
 	}

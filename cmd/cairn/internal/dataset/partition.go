@@ -59,8 +59,9 @@ func withPartitions(path string, o Options, fn func(*Record) error) func(*Record
 					textfile.Quote(f.Name), textfile.Quote(f.Text), r.Position, textfile.Quote(c.Text))
 			}
 		}
+		r.partitions += len(r.Fields) - own // the member of an archive can already have some
 		err := fn(r)
-		r.Fields = r.Fields[:own] // a table compares the next row with this one
+		r.Fields, r.partitions = r.Fields[:own], 0 // a table compares the next row with this one
 		return err
 	}
 }

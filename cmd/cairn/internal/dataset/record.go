@@ -50,22 +50,11 @@ type Record struct {
 	// NotData, if not empty, describes in the plural a row that is not one of the table's records.
 	NotData string
 
-	malformed   error    // the cause for Options.Reject
-	header, raw string   // see Original
-	nestedTimes []string // the paths of the members for which Lookup sets Time
-}
-
-// Original returns a record and its table's header, if any, with their line ends. If Options.Reject
-// is set, they are the text of the file, which is converted to UTF-8 only from UTF-16, UTF-32 and
-// Options.Encoding. The row of a Parquet file or a workbook is returned as a line of JSON.
-func (r *Record) Original() (header, text string) {
-	if r.raw == "" {
-		return "", string(appendObject(nil, r.Fields)) + "\n"
-	}
-	if end := r.raw[len(r.raw)-1]; end != '\n' && end != '\r' {
-		return r.header, r.raw + "\n"
-	}
-	return r.header, r.raw
+	malformed   error      // the cause for Options.Reject
+	raw         string     // see Original
+	csv         *csvReader // nil for other formats
+	partitions  int        // the number of partition columns, which are the last Fields
+	nestedTimes []string   // the paths of the members for which Lookup sets Time
 }
 
 func appendObject(dst []byte, fields []Field) []byte {

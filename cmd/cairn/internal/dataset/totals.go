@@ -54,7 +54,7 @@ func (t *table) classify(previous, r, next *Record) {
 	// The label alone is not enough, because "Total" is also a name, and a category in statistics.
 	last, repeated := next == nil || next.NotData != "" || isPhrase(next) && next.Number > r.Number+1, label == t.totalLabel
 	switch t.totalLabel = strings.Clone(label); {
-	case repeated, len(previous.Fields) == 0:
+	case repeated, previous.Number == 0:
 	case last && !hasOnly(r, at) && t.differsAsTotals(r, at):
 		r.NotData = "rows of totals"
 	default:

@@ -1,19 +1,14 @@
 package dataset
 
 import (
-	"archive/zip"
-	"bytes"
 	"cmp"
 	"encoding/xml"
 	"errors"
 	"fmt"
-	"io"
 	"path"
 	"slices"
 	"strconv"
 	"strings"
-
-	"github.com/xuri/excelize/v2"
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/textfile"
 )
@@ -21,13 +16,14 @@ import (
 // A workbook is a zip archive of XML parts that refer to each other (ECMA-376). Its cells refer to
 // a table of shared strings, and only a cell's style distinguishes a date from a number.
 //
-// excelize decodes only the metadata. Its iterator of rows returns neither the types nor the styles
-// of cells, ends without an error at corrupt XML, and needs memory for each shared string.
+// excelize converts only the names of cells. Its iterator of rows returns neither types nor styles,
+// and ends without an error at corrupt XML. Opening a workbook with it can take a hundred times the
+// size of the styles in memory, and fails at invalid attributes that do not affect any value.
 
 // Limits of the unpacked parts of a workbook, in bytes.
 const (
 	maxSheetSize    = 2 << 30 // also for the shared strings
-	maxMetadataSize = 8 << 20
+	maxMetadataSize = 32 << 20
 )
 
 // workbook has the data that is needed to interpret the cells of any sheet.
@@ -65,12 +61,16 @@ func readWorkbook(a *archive, o Options, fn func(*Record) error) error {
 	return w.readSheet(s, o, fn)
 }
 
-func (w *workbook) open(part string, limit int64) (io.Reader, error) {
+func (w *workbook) open(part string, limit int64) (*xmlStream, error) {
 	f := w.archive.find(part)
 	if f == nil {
 		return nil, corruptWorkbook("%s is missing", textfile.Quote(part))
 	}
-	return w.archive.open(f, limit, "save the sheet as CSV")
+	in, err := w.archive.open(f, limit, "save the sheet as CSV")
+	if err != nil {
+		return nil, err
+	}
+	return newXMLStream(in), nil
 }
 
 // relationships are the references from one part to others.
@@ -87,7 +87,7 @@ func (w *workbook) relationshipsOf(part string) (relationships, error) {
 	if err != nil {
 		return all, err
 	}
-	err = newXMLStream(in).each("Relationship", func(e xml.StartElement) error {
+	err = in.each("Relationship", func(e xml.StartElement) error {
 		target, absolute := strings.CutPrefix(attribute(e, "Target"), "/")
 		if !absolute {
 			target = path.Join(dir, target)
@@ -116,20 +116,13 @@ func (w *workbook) load() error {
 	if err != nil {
 		return err
 	}
-	f, err := w.openMetadata(map[string]string{"_rels/.rels": "_rels/.rels", main: main, "xl/styles.xml": parts.byType["styles"]})
-	if err != nil {
+	if err := w.loadSheets(main, parts.worksheets); err != nil {
 		return err
 	}
-	defer f.Close()
-	for _, s := range f.WorkBook.Sheets.Sheet {
-		if part := parts.worksheets[s.ID]; part != "" { // not a chart
-			w.sheets = append(w.sheets, sheet{s.Name, part, cmp.Or(s.State, "visible") != "visible"})
+	if styles := parts.byType["styles"]; styles != "" {
+		if err := w.loadFormats(styles); err != nil {
+			return err
 		}
-	}
-	w.formats = numberFormatsOf(f)
-	w.date1904 = f.WorkBook.WorkbookPr != nil && f.WorkBook.WorkbookPr.Date1904
-	if calc := f.WorkBook.CalcPr; calc != nil && calc.FullCalcOnLoad != nil {
-		w.uncalculated = *calc.FullCalcOnLoad
 	}
 	// Some writers refer to the shared strings even if there are none.
 	part := cmp.Or(parts.byType["sharedStrings"], "xl/sharedStrings.xml")
@@ -140,38 +133,27 @@ func (w *workbook) load() error {
 	if err != nil {
 		return err
 	}
-	return w.strings.load(newXMLStream(in))
+	return w.strings.load(in)
 }
 
-// openMetadata passes only some parts to excelize, which unpacks all that it is given. The keys of
-// parts are the names that it expects.
-func (w *workbook) openMetadata(parts map[string]string) (*excelize.File, error) {
-	var subset bytes.Buffer
-	z := zip.NewWriter(&subset)
-	for name, part := range parts {
-		if part == "" {
-			continue
-		}
-		in, err := w.open(part, maxMetadataSize)
-		if err != nil {
-			return nil, err
-		}
-		out, err := z.CreateHeader(&zip.FileHeader{Name: name, Method: zip.Store})
-		if err == nil {
-			_, err = io.Copy(out, in)
-		}
-		if err != nil {
-			return nil, err
-		}
-	}
-	if err := z.Close(); err != nil {
-		return nil, err
-	}
-	f, err := excelize.OpenReader(&subset)
+// loadSheets reads the list of sheets and their settings. It consumes worksheets, so that the list
+// cannot be longer than that map.
+func (w *workbook) loadSheets(main string, worksheets map[string]string) error {
+	in, err := w.open(main, maxMetadataSize)
 	if err != nil {
-		return nil, corruptWorkbook("%w", err)
+		return err
 	}
-	return f, nil
+	return in.eachInSection(func(section string, e xml.StartElement) {
+		switch id := attribute(e, "id"); {
+		case section == "workbookPr":
+			w.date1904 = isTrue(attribute(e, "date1904"))
+		case section == "calcPr":
+			w.uncalculated = isTrue(attribute(e, "fullCalcOnLoad"))
+		case section == "sheets" && worksheets[id] != "": // not a chart
+			w.sheets = append(w.sheets, sheet{attribute(e, "name"), worksheets[id], cmp.Or(attribute(e, "state"), "visible") != "visible"})
+			delete(worksheets, id)
+		}
+	})
 }
 
 // choose returns the sheet that the options name, or else the only visible one that has values.

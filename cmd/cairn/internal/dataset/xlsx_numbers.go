@@ -1,14 +1,13 @@
 package dataset
 
 import (
+	"encoding/xml"
 	"fmt"
 	"math"
 	"regexp"
 	"strconv"
 	"strings"
 	"time"
-
-	"github.com/xuri/excelize/v2"
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/textfile"
 )
@@ -25,10 +24,11 @@ const (
 	durationFormat
 )
 
-// numberFormatsOf returns the format of each style.
-func numberFormatsOf(f *excelize.File) []numberFormat {
-	if f.Styles.CellXfs == nil {
-		return nil
+// loadFormats reads the format of each style.
+func (w *workbook) loadFormats(part string) error {
+	in, err := w.open(part, maxMetadataSize)
+	if err != nil {
+		return err
 	}
 	byID := map[int]numberFormat{}
 	for _, b := range builtInFormats {
@@ -36,18 +36,19 @@ func numberFormatsOf(f *excelize.File) []numberFormat {
 			byID[id] = b.format
 		}
 	}
-	if f.Styles.NumFmts != nil {
-		for _, custom := range f.Styles.NumFmts.NumFmt {
-			byID[custom.NumFmtID] = parseNumberFormat(custom.FormatCode)
+	var styles []int32
+	err = in.eachInSection(func(section string, e xml.StartElement) {
+		switch id, _ := strconv.Atoi(attribute(e, "numFmtId")); {
+		case section == "numFmts" && e.Name.Local == "numFmt":
+			byID[id] = parseNumberFormat(attribute(e, "formatCode"))
+		case section == "cellXfs" && e.Name.Local == "xf":
+			styles = append(styles, int32(id))
 		}
+	})
+	for _, id := range styles {
+		w.formats = append(w.formats, byID[int(id)])
 	}
-	formats := make([]numberFormat, len(f.Styles.CellXfs.Xf))
-	for i, style := range f.Styles.CellXfs.Xf {
-		if style.NumFmtID != nil {
-			formats[i] = byID[*style.NumFmtID]
-		}
-	}
-	return formats
+	return err
 }
 
 // builtInFormats are ranges of IDs, including those of East Asian and Thai versions of Excel.
@@ -62,7 +63,7 @@ var builtInFormats = []struct {
 }
 
 var (
-	formatLiteral = regexp.MustCompile(`"[^"]*"|[\\_*].|general|am/pm`)
+	formatLiteral = regexp.MustCompile(`"[^"]*"|[\\_*].|general|standaa?rd|am/pm`)
 	formatElapsed = regexp.MustCompile(`\[(h+|m+|s+)\]`)
 	formatOption  = regexp.MustCompile(`\[[^\]]*\]|;.*|\.0+`) // also further sections and decimals
 )
@@ -86,13 +87,16 @@ func parseNumberFormat(code string) numberFormat {
 	return plainFormat
 }
 
-// number converts the stored value of a numeric cell. The format never rounds it.
+// number converts the stored value of a numeric cell. The format never rounds it. NaN and infinity
+// become null.
 func (w *workbook) number(text string, format numberFormat) (Field, error) {
 	value, err := strconv.ParseFloat(text, 64)
-	if err != nil || math.IsNaN(value) || math.IsInf(value, 0) {
+	switch {
+	case math.IsNaN(value), math.IsInf(value, 0):
+		return Field{}, nil
+	case err != nil:
 		return Field{}, corruptWorkbook("%s is not a number", textfile.Quote(text))
-	}
-	if format >= dateFormat {
+	case format >= dateFormat:
 		if text, ok := w.formatTime(value, format); ok {
 			return Field{Kind: String, Time: format != durationFormat, Text: text}, nil
 		}

@@ -28,7 +28,7 @@ type sheetRows struct {
 
 func (w *workbook) rowsOf(s sheet, note func(string)) (*sheetRows, error) {
 	in, err := w.open(s.part, maxSheetSize)
-	return &sheetRows{notes: newNotes(note), book: w, xml: newXMLStream(in)}, err
+	return &sheetRows{notes: newNotes(note), book: w, xml: in}, err
 }
 
 func (r *sheetRows) position() Position { return Position{"row", max(r.row, 1)} }
@@ -111,19 +111,19 @@ func (r *sheetRows) warn(remark string) {
 
 func (r *sheetRows) readCell(cell xml.StartElement) (f Field, err error) {
 	const recalculate = "open and save the workbook in a spreadsheet program"
-	text, isFormula := "", false
+	text, isFormula, hasResult := "", false, false
 	for e := range r.xml.children {
 		switch e.Name.Local {
 		case "v":
-			text = cmp.Or(r.xml.text(), text)
+			text, hasResult = cmp.Or(r.xml.text(), text), true
 		case "is":
-			text = r.xml.richText()
+			text, hasResult = r.xml.richText(), true
 		case "f":
 			isFormula = true
 		}
 	}
 	switch kind, value := attribute(cell, "t"), strings.TrimSpace(text); {
-	case kind == "str", kind == "inlineStr":
+	case hasResult && (kind == "str" || kind == "inlineStr"):
 		f = Field{Kind: String, Text: text}
 	case value == "" && isFormula:
 		r.warn("has a formula without a saved result, and such cells are read as null: " + recalculate)
@@ -132,7 +132,7 @@ func (r *sheetRows) readCell(cell xml.StartElement) (f Field, err error) {
 		f.Kind = String
 		f.Text, err = r.book.strings.get(value)
 	case kind == "b":
-		f = Field{Kind: Bool, Text: strconv.FormatBool(value == "1" || strings.EqualFold(value, "true"))}
+		f = Field{Kind: Bool, Text: strconv.FormatBool(isTrue(value))}
 	case kind == "d":
 		f = Field{Kind: String, Time: true, Text: value}
 	case kind == "e":
@@ -141,7 +141,9 @@ func (r *sheetRows) readCell(cell xml.StartElement) (f Field, err error) {
 		if isFormula && value == "0" && r.book.uncalculated {
 			r.warn("has a formula whose saved result 0 may be a placeholder: " + recalculate)
 		}
-		return r.book.number(value, r.formatOf(cell))
+		if f, err = r.book.number(value, r.formatOf(cell)); err == nil && f.Kind == Null {
+			r.warn("has NaN or an infinite number, and such cells are read as null")
+		}
 	}
 	return f, err
 }

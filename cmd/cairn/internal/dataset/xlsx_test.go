@@ -3,6 +3,7 @@ package dataset
 import (
 	"archive/zip"
 	"fmt"
+	"os"
 	"strconv"
 	"strings"
 	"testing"
@@ -73,7 +74,10 @@ func TestWorkbookErrors(t *testing.T) {
 		{"xl/S1", sheetXML(`<c t="s"><v>2</v></c>`), "no shared string"},
 		{"xl/S1", sheetXML(`<c><v>x</v></c>`), "not a number"},
 		{"xl/S1", strings.Repeat("<a>", 200), "nested deeper"},
-		{"xl/texts.xml", "<si><t>" + strings.Repeat("x", MaxRecord), "longer than 16 MiB"},
+		{"xl/S1", "<row" + strings.Repeat(` a=""`, 1001) + "/>", "more than 1000 attributes"},
+		{"xl/S1", "<row" + strings.Repeat(` a=""`, 1<<18) + "/>", "limit of 1 MiB"},
+		{"xl/texts.xml", "<si>" + strings.Repeat("<t>"+strings.Repeat("x", MaxRecord/32)+"</t>", 33), "longer than 16 MiB"},
+		{"xl/styles.xml", "<styleSheet>", "corrupt"},
 		{"xl/texts.xml", "<si><t>" + strings.Repeat("x", MaxRecord/99) + "</t></si>", "row 1: the record is longer"},
 		{"xl/workbook.xml", "<workbook", "corrupt"},
 		{"_rels/.rels", "", "another Office document"},
@@ -112,7 +116,7 @@ func TestSharedStringsSpill(t *testing.T) {
 
 func TestNumberFormats(t *testing.T) {
 	for want, codes := range map[numberFormat][]string{
-		plainFormat:     {"General", "@", "0.00E+00", `0 "days"`, `[Red]#,##0.00\ \m`, "0.00 USD", "[$USD] General"},
+		plainFormat:     {"General", "Standard", "@", "0.00E+00", `0 "days"`, `[Red]#,##0.00\ \m`, "0.00 USD", "[$USD] General"},
 		paddedFormat:    {"00000", `000\-00`},
 		dateFormat:      {"YYYY-MM-DD", "[$-F800]dddd, mmmm dd", "mmm", `d "hs";@`},
 		clockFormat:     {"h:mm AM/PM", "mm:ss.000"},
@@ -124,5 +128,35 @@ func TestNumberFormats(t *testing.T) {
 				t.Errorf("%s: got %d, want %d", code, got, want)
 			}
 		}
+	}
+}
+
+// LibreOffice 7.4 has calculated and saved this workbook.
+func TestLibreOfficeWorkbook(t *testing.T) {
+	file, err := os.ReadFile("testdata/libreoffice.xlsx")
+	if err != nil {
+		t.Fatal(err)
+	}
+	got := describe("", sectionOf(file), Options{}, false)
+	wantText(t, got, `{"id":1,"text":" a\nb_x0041_ ","zip":"00501","day":"2030-01-31","at":"2030-01-31T23:59:59","clock":"12:30:00",`+
+		`"span":"36:00:00","ok":true,"sum":19.9,"joined":"00501x","error":null,"empty":null}`)
+	wantText(t, got, `{"id":2,"text":"中😀<&","zip":"7","day":"1850-03-01","at":"1850-03-01T06:00:00","clock":"00:00:00",`)
+}
+
+func TestWorkbookMetadataThatAffectsNoValue(t *testing.T) {
+	const sheet = "day\n43889@1"
+	utf16 := "\xff\xfe" + strings.Join(strings.Split(`<?xml version="1.0" encoding="UTF-16"?>`+sheetXML(sheet), ""), "\x00") + "\x00"
+	for _, test := range []struct{ part, from, to string }{
+		{"xl/workbook.xml", "<sheets>", `<bookViews><workbookView windowWidth="0.5"/></bookViews><sheets>`},
+		{"xl/workbook.xml", "</sheets>", `</sheets><extLst><ext><workbookPr/></ext></extLst>`},
+		{"xl/workbook.xml", "</sheets>", `<sheet name="again" r:id="S1"/></sheets>`},
+		{"xl/styles.xml", "<cellXfs>", `<fonts><font><sz val="10,5"/></font></fonts><cellStyleXfs><xf/></cellStyleXfs><cellXfs>`},
+		{"xl/styles.xml", "</cellXfs>", `</cellXfs><dxfs><dxf><numFmt numFmtId="14" formatCode="0"/></dxf></dxfs>`},
+		{"xl/styles.xml", "<xf/>", `<AlternateContent><Choice><xf/></Choice><Fallback><xf/></Fallback></AlternateContent>`},
+		{"xl/S1", sheetXML(sheet), utf16},
+	} {
+		parts := workbookParts(true, sheet)
+		parts[test.part] = strings.Replace(parts[test.part], test.from, test.to, 1)
+		wantText(t, describe("", sectionOf([]byte(zipOf(t, parts))), Options{}, false), `{"day":"2024-02-29"}`)
 	}
 }

@@ -1,8 +1,10 @@
 package dataset
 
 import (
+	"bufio"
 	"encoding/xml"
 	"errors"
+	"fmt"
 	"io"
 	"regexp"
 	"strconv"
@@ -12,40 +14,56 @@ import (
 	"github.com/cairndb/cairn/cmd/cairn/internal/textfile"
 )
 
-// xmlStream reads the elements of a part. It bounds the size of each element that find returns, and
-// of each token between them.
+// The decoder needs many times the size of a tag in memory, and retains the namespaces of all open
+// elements. A cell in Excel has at most 32,767 characters.
+const (
+	maxXMLToken      = 1 << 20 // bytes
+	maxXMLAttributes = 1000
+	maxXMLDepth      = 100
+)
+
+// xmlStream reads the elements of a part. It bounds the size of each token, and of each element
+// that find returns.
 type xmlStream struct {
 	in      io.LimitedReader
 	decoder *xml.Decoder
+	start   int64 // the offset of the element that find has returned
 	depth   int   // the number of open elements
 	err     error // the first one; io.EOF at the regular end
 	buf     []byte
 }
 
 func newXMLStream(in io.Reader) *xmlStream {
-	x := &xmlStream{in: io.LimitedReader{R: in}}
+	text, _ := textfile.DecodeUnicode(bufio.NewReader(in))
+	x := &xmlStream{in: io.LimitedReader{R: text}}
 	x.decoder = xml.NewDecoder(&x.in)
+	// A part must be in UTF-8 or UTF-16, whichever it declares. The decoder rejects invalid UTF-8.
+	x.decoder.CharsetReader = func(_ string, in io.Reader) (io.Reader, error) { return in, nil }
 	return x
 }
 
 // token returns nil after an error.
 func (x *xmlStream) token() xml.Token {
-	const maxDepth = 100
 	if x.err != nil {
 		return nil
 	}
+	x.in.N = maxXMLToken
 	token, err := x.decoder.Token()
-	switch token.(type) {
+	switch e := token.(type) {
 	case xml.StartElement:
-		x.depth++
+		if x.depth++; len(e.Attr) > maxXMLAttributes {
+			err = fmt.Errorf("an XML tag has more than %d attributes", maxXMLAttributes)
+		}
 	case xml.EndElement:
 		x.depth--
 	}
 	switch {
 	case x.in.N == 0:
+		x.err = fmt.Errorf("a cell or an XML tag exceeds the limit of %d MiB: save the sheet as CSV", maxXMLToken>>20)
+	case x.decoder.InputOffset()-x.start > MaxRecord:
 		x.err = textfile.TooLong(MaxRecord)
-	case x.depth > maxDepth:
-		x.err = corruptWorkbook("its XML is nested deeper than %d levels", maxDepth)
+	case x.depth > maxXMLDepth:
+		x.err = corruptWorkbook("its XML is nested deeper than %d levels", maxXMLDepth)
 	case err == nil:
 		return token
 	case errors.Is(err, io.EOF):
@@ -59,7 +77,7 @@ func (x *xmlStream) token() xml.Token {
 // find returns the start of the next element, at any depth.
 func (x *xmlStream) find() (xml.StartElement, error) {
 	for x.err == nil {
-		x.in.N = MaxRecord
+		x.start = x.decoder.InputOffset()
 		if e, ok := x.token().(xml.StartElement); ok {
 			return e, nil
 		}
@@ -67,11 +85,11 @@ func (x *xmlStream) find() (xml.StartElement, error) {
 	return xml.StartElement{}, x.err
 }
 
-// each calls fn for all remaining elements with a name.
+// each calls fn for all remaining elements with a name, or with any name if that is empty.
 func (x *xmlStream) each(name string, fn func(xml.StartElement) error) error {
 	for {
 		e, err := x.find()
-		if err == nil && e.Name.Local == name {
+		if err == nil && (name == "" || e.Name.Local == name) {
 			err = fn(e)
 		}
 		if errors.Is(err, io.EOF) {
@@ -80,6 +98,23 @@ func (x *xmlStream) each(name string, fn func(xml.StartElement) error) error {
 			return err
 		}
 	}
+}
+
+// eachInSection calls fn for all elements. section is the name of the root's child that is or
+// contains the element: extensions and conditional formats reuse the names of other sections.
+func (x *xmlStream) eachInSection(fn func(section string, e xml.StartElement)) error {
+	section := ""
+	return x.each("", func(e xml.StartElement) error {
+		if x.depth == 2 {
+			section = e.Name.Local
+		}
+		if e.Name.Local == "Choice" { // an extension, whose standard equivalent follows as Fallback
+			x.text()
+		} else {
+			fn(section, e)
+		}
+		return nil
+	})
 }
 
 // children iterates over the children of the element that has just started.
@@ -141,3 +176,5 @@ func attribute(e xml.StartElement, name string) string {
 	}
 	return ""
 }
+
+func isTrue(value string) bool { return value == "1" || strings.EqualFold(value, "true") }

@@ -11,7 +11,7 @@ import (
 )
 
 // zipOf stores files without compression. raw are further entries, with the content "id\n1\n".
-func zipOf(t *testing.T, files map[string]string, raw ...zip.FileHeader) string {
+func zipOf(t testing.TB, files map[string]string, raw ...zip.FileHeader) string {
 	var b strings.Builder
 	z := zip.NewWriter(&b)
 	must := func(w io.Writer, err error) io.Writer {

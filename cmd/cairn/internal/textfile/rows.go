@@ -200,6 +200,19 @@ func (r *Rows) unescape(cell *strings.Builder) {
 	}
 }
 
+// Escape returns the text that Next reads as a cell. NoQuotes cannot escape anything.
+func (r *Rows) Escape(cell string) string {
+	switch separator := string(r.Separator); {
+	case r.Quoting == PostgresText:
+		return strings.NewReplacer(`\`, `\\`, "\n", `\n`, "\r", `\r`, separator, `\`+separator).Replace(cell)
+	case r.Quoting == NoQuotes, !strings.ContainsAny(cell, "\" \r\n"+separator):
+		return cell
+	case r.Quoting == BackslashQuotes:
+		cell = strings.ReplaceAll(cell, `\`, `\\`)
+	}
+	return `"` + strings.ReplaceAll(cell, `"`, `""`) + `"`
+}
+
 // IsBlank reports whether a cell or line has only white space.
 func IsBlank(text string) bool { return strings.TrimSpace(text) == "" }
 
