@@ -65,7 +65,7 @@ func (c *cliCmd) Run(parsed *kong.Context, out *output, access *accessFlags) err
 	toTerminal := ok && term.IsTerminal(int(file.Fd()))
 	session := client.New(client.Options{
 		Endpoint: settings.Endpoint(addr), DB: c.DB, RESP3: c.JSON, Timeout: c.Timeout,
-		Format: c.format(toTerminal), Stdout: out.stdout, Stderr: out.stderr,
+		Format: c.format(toTerminal), Stdout: out.stdout, Stderr: out.stderr, FromTerminal: out.terminal != nil,
 	})
 	defer session.Close()
 	// No output is buffered, so signals can end the process, except at the prompt.
@@ -101,4 +101,24 @@ func (c *cliCmd) format(toTerminal bool) replyfmt.Format {
 		return replyfmt.Text
 	}
 	return replyfmt.Raw
+}
+
+// redisCLIFlags maps flags of redis-cli to their replacements.
+var redisCLIFlags = map[string]string{
+	"-c":        "cairn cli always follows redirections, as in cairn cli 7000 GET key",
+	"-p":        "give the address as an argument, as in cairn cli 7000 or cairn cli HOST:7000",
+	"-u":        "give the URL as an argument, as in cairn cli redis://HOST:7000",
+	"-a":        "use --password-file, CAIRN_PASSWORD or --password",
+	"--pipe":    "use cairn load",
+	"--bigkeys": "use cairn keys usage",
+	"--cluster": "use cairn cluster",
+}
+
+// redisCLIAdvice explains a parse error that a flag of redis-cli has caused, or returns "".
+func redisCLIAdvice(err error) string {
+	problem, _, _ := strings.Cut(err.Error(), ",") // kong's own suggestions follow
+	if advice, ok := redisCLIFlags[strings.TrimPrefix(problem, "unknown flag ")]; ok {
+		return problem + "; " + advice
+	}
+	return ""
 }

@@ -30,6 +30,8 @@ func TestCLIArguments(t *testing.T) {
 		{"--db=-1 PING", exitUsage, "cairn: --db"},
 		{"--timeout=-1s PING", exitUsage, "cairn: --timeout"},
 		{"--raw --json PING", exitUsage, "cairn: --raw and --json"},
+		{"-c PING", exitUsage, "cairn: unknown flag -c; cairn cli always follows"},
+		{"--pipe", exitUsage, "cairn: unknown flag --pipe; use cairn load"},
 		{"--jsno PING", exitUsage, "cairn: unknown flag"},
 	} {
 		if got := cairn(t, c.code, strings.Split("cli "+port+" "+c.args, " ")...); !strings.HasPrefix(got, c.want) {

@@ -78,6 +78,9 @@ func explainParseError(root *kong.Node, args []string, err error) error {
 			return usageError("unknown command %q; %s has: %s", word, node.FullPath(), strings.Join(names, ", "))
 		}
 	}
+	if advice := redisCLIAdvice(err); node.Name == "cli" && advice != "" {
+		return usageError("%s", advice)
+	}
 	return usageError("%w (see %s --help)", err, commandPath(node))
 }
 

@@ -4,7 +4,7 @@
 //
 //   - A command is sent again only after a redirection, which proves that it was not executed.
 //   - A command after MULTI never runs outside a transaction, and EXEC never runs a part of the
-//     queued commands, or without the keys that WATCH has named.
+//     queued commands, or without the keys that WATCH has accepted.
 package client
 
 import (
@@ -13,6 +13,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -37,6 +38,7 @@ type Options struct {
 	Timeout        time.Duration
 	Format         replyfmt.Format
 	Stdout, Stderr io.Writer
+	FromTerminal   bool // lines are read from a terminal
 }
 
 // A Client is one user's session with a server or cluster. It is not safe for concurrent use.
@@ -160,22 +162,32 @@ func (c *Client) notify(format string, args ...any) {
 	}
 }
 
+// truncatedLine is the length to which Linux silently cuts a line if the terminal is in canonical
+// mode: when the output is piped, or the editor does not support the terminal.
+const truncatedLine = 4095
+
+var arrayHeader = regexp.MustCompile(`^\*\d+$`)
+
 func (c *Client) runLine(ctx context.Context, line string) error {
 	r, err := parseLine(line)
 	switch {
+	case c.opts.FromTerminal && len(line) == truncatedLine:
+		return c.reject(ctx, r, "the terminal may have truncated this line at 4 KiB; pass it as arguments or in a file")
 	case err != nil:
 		return c.reject(ctx, r, err.Error())
 	case len(r.args) == 0:
 		return nil
 	case r.name == "quit", r.name == "exit":
 		return errQuit
+	case arrayHeader.MatchString(line) && !c.interactive: // each value would run as a command
+		return errors.New("the input is in the Redis protocol (RESP); import it with cairn load")
 	case r.name == "clear" && c.interactive:
 		_, err := io.WriteString(c.opts.Stdout, "\x1b[H\x1b[2J")
 		return err
 	}
 	err = c.run(ctx, r)
-	// The rest of a script would run in the wrong database, or outside its transaction.
-	if errors.Is(err, ErrReply) && !c.interactive && !c.tx.open && (r.name == "select" || r.name == "multi") {
+	// The rest of a script would run in the wrong database, unguarded, or outside its transaction.
+	if errors.Is(err, ErrReply) && !c.interactive && !c.tx.open && r.is("select", "watch", "multi") {
 		return fmt.Errorf("%s failed", displayName(r.name))
 	}
 	return err

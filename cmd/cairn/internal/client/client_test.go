@@ -85,6 +85,8 @@ func TestScripts(t *testing.T) {
 		{"CLIENT REPLY OFF\nPING", "support CLIENT REPLY\nPONG", "a command failed"},
 		{"MULTI\nSET never 1", "QUEUED", "without EXEC"},
 		{"PING\nSELECT 999\nSET never 1", "out of range", "line 2: SELECT failed"},
+		{"WATCH\nMULTI\nSET never 1\nEXEC", "wrong number", "line 1: WATCH failed"},
+		{"*2\r\n$4\r\nECHO\r\n$11\r\nSET never 1\r\n", "", "line 1: the input is in the Redis protocol"},
 		{"UNSUBSCRIBE a b\nPING", "\"b\"\n3) (integer) 0\nPONG\n", "<nil>"},
 		{"HELLO 3\nCLIENT TRACKING ON\nGET k\nSET k 1\nPING\nUNSUBSCRIBE", "OK\nPONG\n1) \"unsubscribe\"", "<nil>"},
 	} {
@@ -99,6 +101,8 @@ func TestScripts(t *testing.T) {
 	if err := s.RunScript(t.Context(), partial); !errors.Is(err, io.ErrNoProgress) {
 		t.Errorf("read error: got %v", err)
 	}
+	s.opts.FromTerminal = true
+	s.play("SET never " + strings.Repeat("x", truncatedLine-len("SET never ")) + " => truncated")
 	s.play("EXISTS never => 0", "SHUTDOWN => <nil>")
 }
 
@@ -119,6 +123,9 @@ func TestCluster(t *testing.T) {
 		s := open(t, first)
 		s.play("MULTI", "PING => QUEUED", "SET a 5 => QUEUED", "INCR a => QUEUED", "EXEC => 1) PONG\n2) OK\n3) (integer) 6", "SET b 2")
 		s.play("MULTI", "SET a 0 => QUEUED", "SET b 0 => MOVED", "EXEC => EXECABORT", "GET a => 6", "GET b => 2")
+		for _, change := range []string{"FLUSHALL", "CONFIG RESETSTAT", "EVAL return 0"} {
+			s.play("MULTI", change+" => QUEUED", "GET a => MOVED", "EXEC => EXECABORT")
+		}
 		s.play("MULTI", "NOSUCH => unknown", "SET a 0 => MOVED", "EXEC => EXECABORT")
 	})
 	t.Run("watch", func(t *testing.T) {

@@ -25,18 +25,34 @@ const overview = `Type a command, such as SET greeting "hello, world".
 Groups:
 `
 
+// promptCommands are handled by the client, and described in the overview.
+var promptCommands = []string{"help", "clear", "exit"}
+
+// userCommands are the CAIRN.* commands for people. The others serve Cairn's tools and nodes.
+var userCommands = []string{"cairn.acl", "cairn.backup", "cairn.scrub"}
+
+// isListed reports whether completion and the help for a group offer a command.
+func isListed(c *command.Command) bool {
+	name, _, _ := strings.Cut(c.Name, "|")
+	if strings.HasPrefix(name, "cairn.") {
+		return slices.Contains(userCommands, name)
+	}
+	r := request{name: c.Name}
+	return !c.SysCmd && !r.unsupported() && !r.is("restore-asking", "xidmprecord", "xsetid")
+}
+
 // help prints the overview, or describes a group or a command with its subcommands.
 func help(w io.Writer, words []string) error {
 	var text strings.Builder
-	if len(words) == 0 {
+	topic := strings.ToLower(strings.Join(words, "|"))
+	if len(words) == 0 || slices.Contains(promptCommands, topic) {
 		text.WriteString(overview)
 		for row := range slices.Chunk(groups(), 6) {
 			fmt.Fprintln(&text, " ", strings.Join(row, " "))
 		}
 	}
-	topic := strings.ToLower(strings.Join(words, "|"))
 	commands().EachRow(func(c *command.Command) {
-		if len(c.Sub) == 0 && (c.Name == topic || strings.HasPrefix(c.Name, topic+"|") || "@"+c.Group == topic) {
+		if len(c.Sub) == 0 && (c.Name == topic || strings.HasPrefix(c.Name, topic+"|") || "@"+c.Group == topic && isListed(c)) {
 			fmt.Fprintf(&text, "%s\n  %s\n", syntax.Usage(c.Name, c.Args), c.Summary)
 		}
 	})
@@ -61,8 +77,15 @@ func complete(line string, pos int) (head string, matches []string, tail string)
 	before := string([]rune(line)[:pos])
 	head, tail = before[:strings.LastIndexByte(before, ' ')+1], line[len(before):]
 	word := before[len(head):]
+	// Inside quotes, a tab is data, which a paste must not lose. The escape keeps the cursor aligned.
+	if !parses(before) {
+		if parses(before + `"`) {
+			return before, []string{`\t`}, tail
+		}
+		return before, []string{"\t"}, tail
+	}
 	r, err := parseLine(head)
-	if err != nil { // inside quotes
+	if err != nil { // the word ends a quoted string
 		return head, nil, tail
 	}
 	lower := strings.ToLower(word)
@@ -78,12 +101,21 @@ func complete(line string, pos int) (head string, matches []string, tail string)
 	return head, slices.Compact(matches), tail
 }
 
+func parses(line string) bool {
+	_, err := parseLine(line)
+	return err == nil
+}
+
 // candidates returns, in lower case, the names and options that may follow the given words.
 func candidates(words []string) (names []string) {
 	switch {
 	case len(words) == 0:
-		commands().Each(func(c *command.Command) { names = append(names, c.Name) })
-		return append(names, "help", "clear", "exit")
+		commands().Each(func(c *command.Command) {
+			if isListed(c) {
+				names = append(names, c.Name)
+			}
+		})
+		return append(names, promptCommands...)
 	case strings.EqualFold(words[0], "help"):
 		if len(words) == 1 {
 			names = groups()
@@ -98,7 +130,9 @@ func candidates(words []string) (names []string) {
 		return nil
 	}
 	for _, sub := range row.Sub {
-		names = append(names, strings.TrimPrefix(sub.Name, row.Name+"|"))
+		if isListed(sub) {
+			names = append(names, strings.TrimPrefix(sub.Name, row.Name+"|"))
+		}
 	}
 	return appendTokens(names, row.Args)
 }

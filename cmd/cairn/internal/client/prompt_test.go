@@ -29,7 +29,7 @@ func TestHistory(t *testing.T) {
 		t.Errorf("recalled %v", recalled)
 	}
 	for _, line := range []string{"AUHT s3cret", `AUTH "s3cret`, "s3cret", "ACL SETUSR ada >s3cret", "SENTINEL SET m auth-pass s3cret",
-		"GET auth", "CONFIG SET timeout 0"} {
+		"config|set", "GET auth", "CONFIG SET timeout 0"} {
 		h.add(line)
 	}
 	saved, err := os.ReadFile(path)
@@ -45,7 +45,8 @@ func TestCompletion(t *testing.T) {
 	for typed, want := range map[string]string{
 		"hgeta|": "hgetall ", "FT.SEA|": "FT.SEARCH ", "config rew|": "config rewrite ", "set é v KEE| GET": "set é v KEEPTTL  GET",
 		"help @has|": "help @hash ", "help cluster keys|": "help cluster keyslot ", "client kill lad|": "client kill laddr ",
-		"nosuch x|": "nosuch ", `set k "a n|`: `set k "a `,
+		"cairn.|": "cairn.acl ,cairn.backup ,cairn.scrub ", "pfs|": "", "resto|": "restore ", "client rep|": "client ",
+		"nosuch x|": "nosuch ", `set k "a n|`: `set k "a n\t`, "set k 'a|b'": "set k 'a\tb'",
 	} {
 		before, after, _ := strings.Cut(typed, "|")
 		head, matches, tail := complete(before+after, len([]rune(before)))
@@ -57,5 +58,10 @@ func TestCompletion(t *testing.T) {
 
 func TestHelpNeedsNoConnection(t *testing.T) {
 	open(t, "").play("help => @hash", "HELP incrby => INCRBY key increment\n", "help config => CONFIG SET",
-		"help config get => CONFIG GET", "help @hash => HSET key", `help hgetal => did you mean "hgetall"`)
+		"help config get => CONFIG GET", "help @hash => HSET key", `help hgetal => did you mean "hgetall"`,
+		"help clear => clear the screen", "help cairn.load => CAIRN.LOAD key")
+	var text strings.Builder
+	if err := help(&text, []string{"@hyperloglog"}); err != nil || strings.Contains(text.String(), "PFDEBUG") {
+		t.Errorf("got %q, %v", &text, err)
+	}
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/cairndb/cairn/server/command"
 	"github.com/cairndb/cairn/server/handlers"
 	"github.com/cairndb/cairn/server/resp"
 )
@@ -18,10 +19,13 @@ type request struct {
 	name    string // in lower case; "config|get" for a subcommand
 	known   bool   // the command table has it
 	hasKeys bool
+	// anchors means that it matters on which node the command runs: it has keys or changes the node.
+	anchors bool
 }
 
 func newRequest(args []string) request {
-	r := request{args: args, name: strings.ToLower(args[0])}
+	// A typed "config|set" is an unknown command, not a subcommand.
+	r := request{args: args, name: strings.ToLower(strings.ReplaceAll(args[0], "|", " "))}
 	words := make([][]byte, len(args))
 	for i, a := range args {
 		words[i] = []byte(a)
@@ -32,6 +36,7 @@ func newRequest(args []string) request {
 			keys, _ := row.KeysOf(nil, words) // the server reports a malformed request
 			r.hasKeys = len(keys) > 0
 		}
+		r.anchors = r.hasKeys || row.Group == "scripting" || row.Flags&(command.Write|command.Admin) != 0
 	}
 	return r
 }

@@ -40,7 +40,7 @@ func (c *Client) route(ctx context.Context, r request) (l *link, v wire.Value, e
 		}
 	}
 	if _, redirected := v.Redirect(""); redirected && router.MaxAttempts == 1 {
-		fmt.Fprintln(c.opts.Stderr, "cairn: the transaction cannot move to another node; its keys must share a slot, as {a}1 and {a}2 do")
+		fmt.Fprintln(c.opts.Stderr, "cairn: the transaction is bound to this node by an earlier command; its keys must share a slot, as {a}1 and {a}2 do")
 	}
 	if err != nil {
 		c.tx.failed(r)

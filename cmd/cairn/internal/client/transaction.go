@@ -13,7 +13,7 @@ const previousErrors = "of previous errors"
 type transaction struct {
 	link *link // holds the watched keys and the queue; it may have been dropped
 	open bool  // MULTI has succeeded
-	// bound is set by the first key or error. Until then, the transaction can move to another node.
+	// bound is set by an error or a request that anchors. Until then, the transaction can move.
 	bound   bool
 	queued  int
 	keyless []queuedRequest // repeated after a move; they may also change the settings
@@ -67,7 +67,7 @@ func (c *Client) track(l *link, r request, v wire.Value) {
 		if !r.hasKeys {
 			t.keyless = append(t.keyless, queuedRequest{r, t.queued})
 		}
-		t.bound = t.bound || r.hasKeys
+		t.bound = t.bound || r.anchors
 		t.queued++
 	case r.name == "multi":
 		t.link, t.open = l, true
