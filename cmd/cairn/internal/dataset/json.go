@@ -281,40 +281,70 @@ func (r *jsonReader) explain(line int, cause error) error {
 // needs to find the end.
 func (r *jsonReader) scan() error {
 	r.text, r.compact, r.hasCapitals = r.text[:0], r.compact[:0], false
-	for depth, inString, escaped := 0, false, false; len(r.text) < MaxRecord; {
-		c, err := r.in.ReadByte()
-		if err != nil {
+	for state := (scanState{}); len(r.text) < MaxRecord; {
+		if _, err := r.in.Peek(1); err != nil {
 			return err
 		}
-		if depth == 0 && !inString && (c == ',' || c == '}' || c == ']') { // follows a literal
-			return r.in.UnreadByte()
-		}
-		r.countLine(c)
-		closed := false
-		switch {
-		case escaped:
-			escaped = false
-		case c == '"':
-			closed, inString = inString, !inString
-		case inString:
-			escaped = c == '\\'
-		case c == '{' || c == '[':
-			if depth++; depth > json.MaxDepth {
-				return errTooDeep
-			}
-		case c == '}' || c == ']':
-			closed, depth = true, depth-1
-		case c == 'N' || c == 'I':
-			r.hasCapitals = true
-		}
-		if r.text = append(r.text, c); c > ' ' || inString {
-			r.compact = append(r.compact, c)
-		}
-		if closed && depth == 0 {
+		block, _ := r.in.Peek(min(r.in.Buffered(), MaxRecord-len(r.text)))
+		n, done := r.scanBlock(block, &state)
+		r.text = append(r.text, block[:n]...)
+		if _, _ = r.in.Discard(n); state.depth > json.MaxDepth {
+			return errTooDeep
+		} else if done {
 			return nil
 		}
 	}
 	return fmt.Errorf("%w; if it contains an array of records, name that with --records", textfile.TooLong(MaxRecord))
+}
+
+// scanState is the position within a value that spans blocks.
+type scanState struct {
+	depth             int
+	inString, escaped bool
+}
+
+// structural marks the bytes that scanBlock cannot skip.
+var structural = func() (marks [256]bool) {
+	for c := range marks {
+		marks[c] = c <= ' ' || strings.IndexByte(`"\{}[],NI`, byte(c)) >= 0
+	}
+	return marks
+}()
+
+// scanBlock appends the part of a block that belongs to the value to r.compact, and returns its
+// length in the block.
+func (r *jsonReader) scanBlock(block []byte, s *scanState) (n int, done bool) {
+	copied := 0
+	for ; n < len(block) && !done; n++ {
+		for !s.escaped && !r.afterCR && n < len(block)-1 && !structural[block[n]] {
+			n++
+		}
+		c := block[n]
+		if done = s.depth == 0 && !s.inString && (c == ',' || c == '}' || c == ']'); done { // follows a literal
+			break
+		}
+		r.countLine(c)
+		switch {
+		case s.escaped:
+			s.escaped = false
+		case c == '"':
+			done, s.inString = s.inString && s.depth == 0, !s.inString
+		case s.inString:
+			s.escaped = c == '\\'
+		case c <= ' ':
+			r.compact, copied = append(r.compact, block[copied:n]...), n+1
+		case c == '{' || c == '[':
+			s.depth++
+			done = s.depth > json.MaxDepth
+		case c == '}' || c == ']':
+			s.depth--
+			done = s.depth == 0
+		case c == 'N' || c == 'I':
+			r.hasCapitals = true
+		}
+	}
+	r.compact = append(r.compact, block[copied:n]...)
+	return n, done
 }
 
 // ParseJSON returns the value that the text of f holds as JSON.
