@@ -3,6 +3,7 @@ package load
 import (
 	"cmp"
 	"fmt"
+	"slices"
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/indexdef"
 	"github.com/cairndb/cairn/engine/search/schema"
@@ -63,6 +64,10 @@ func (d *Dataset) IndexInUse() []string {
 // see every key as soon as the load ends. An existing index is never replaced.
 func (l *Loader) PrepareDataset(d *Dataset, dryRun bool) error {
 	d.left.Chunks, d.counter = l.ReplacesKeys(), newKeyCounter(l, dryRun)
+	for _, c := range d.indexes {
+		accepted := d.mapper.AcceptedFields(c.name)
+		c.fields = slices.DeleteFunc(c.fields, func(f *fieldCheck) bool { return slices.Contains(accepted, f.failure.Field) })
+	}
 	create := d.Index()
 	if create == nil {
 		return nil

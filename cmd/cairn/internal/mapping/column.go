@@ -96,13 +96,15 @@ type column struct {
 	explicit  bool       // the user has chosen the type
 	added     bool       // it is a pointColumn
 	converted bool       // values are converted to typ
+	omitsNaN  bool       // NaN does not keep the column from being numbers
 	rewritten bool       // this column, or one below it, is converted
 	bindings  []*binding // of the indexes that cover all keys
 
 	kinds         kindSet // of the values that are not empty
 	values, empty int64
 	first         string
-	inexact       example  // the first text that is not exactly a double
+	inexact       example  // the first text that is not exactly a double, other than NaN
+	nan           example  // the first NaN
 	large         example  // the first integer that an index cannot distinguish from its neighbors
 	rounded       example  // the first number that a document cannot store exactly
 	missing       example  // the first placeholder for a missing value
@@ -202,6 +204,10 @@ func (c *column) observeCell(text string, r *dataset.Record) {
 		}
 		return
 	}
+	if isNaN(text) {
+		c.nan.offer(text, r.Position)
+		return
+	}
 	c.inexact.offer(text, r.Position)
 	if c.values <= SampleRecords && isFormattedNumber(text) {
 		c.numeric++
@@ -289,8 +295,13 @@ func (c *column) isMost(count int64) bool { return 2*count > min(c.values, Sampl
 
 // obstacle returns a cell that prevents the column from being a number, if there is one.
 func (c *column) obstacle() example {
-	if c.inexact.text == "" && c.marks.point.text == "" {
+	switch {
+	case c.inexact.text != "":
+		return c.inexact
+	case c.nan.text != "" && !c.omitsNaN:
+		return c.nan
+	case c.marks.point.text == "":
 		return c.marks.ambiguous
 	}
-	return c.inexact
+	return example{}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/cairndb/cairn/cmd/cairn/internal/dataset"
 	"github.com/cairndb/cairn/engine/json"
 	"github.com/cairndb/cairn/engine/search/schema"
+	"github.com/cairndb/cairn/engine/search/vector"
 )
 
 // One invalid value excludes its key from an index, so values are adapted to the fields that read
@@ -29,10 +30,20 @@ func (b *binding) isTextual() bool { return b.Type == schema.Text || b.Type == s
 // fitsAll reports whether the field reads all examined values as they are.
 func (b *binding) fitsAll() bool {
 	c := b.column
-	if c == nil || c.parent.kinds.has(dataset.Cell) {
-		return false
-	}
 	return b.isTextual() && c.kinds&^texts == 0 || b.Type == schema.Numeric && c.kinds.is(dataset.Number) && c.empty == 0
+}
+
+// fitsAllAdapted reports whether the field reads all examined values after Mapper.adapt.
+func (b *binding) fitsAllAdapted() bool {
+	switch c := b.column; b.Type {
+	case schema.Text, schema.Tag:
+		return c.kinds&containers == 0
+	case schema.Numeric:
+		return c.kinds&^(texts|1<<dataset.Number) == 0 && c.inexact.text == ""
+	case schema.Vector:
+		return b.Vector.Type == vector.Float32 && c.vectors.dimension == b.Vector.Dim && c.typ == typeVector && !c.kinds.has(dataset.Binary)
+	}
+	return false
 }
 
 // change is a set of ways in which values are adapted.
@@ -156,7 +167,7 @@ func (b *binding) convert(f dataset.Field, inHash bool) (dataset.Kind, string, c
 		if !inHash && (f.Kind == dataset.Number || f.Kind == dataset.Bool && b.Type == schema.Text) {
 			return dataset.String, f.Text, toString
 		}
-	case f.IsEmpty(), f.Kind != dataset.Binary && (f.Text == "[]" || strings.EqualFold(f.Text, "nan")):
+	case f.IsEmpty(), f.Kind != dataset.Binary && (f.Text == "[]" || isNaN(f.Text)):
 		return dataset.Null, "", toNull
 	case b.Type == schema.Numeric && texts.has(f.Kind):
 		return b.convertNumber(f.Text, inHash)

@@ -17,6 +17,7 @@ type dateOrder uint8
 const (
 	dayFirst dateOrder = iota + 1
 	monthFirst
+	anyOrder // only dates that do not depend on the order are valid
 )
 
 const weekday = `(?:(?:mon|tue|wed|thu|fri|sat|sun)[a-z]*,? )?`
@@ -65,6 +66,9 @@ func parseDate(text string, order dateOrder, declared bool) (seconds string, ok 
 			return "", false
 		}
 		day, month, year := m[1], m[2], m[3]
+		if order == anyOrder && len(day) <= 2 && len(month) <= 2 && atoi(day) != atoi(month) {
+			return "", false
+		}
 		if len(day) > 2 || len(month) <= 2 && order == monthFirst {
 			day, month = month, day
 		}
@@ -120,16 +124,16 @@ func formatUnix(t time.Time) string {
 
 // dateEvidence shows whether a column has dates, and how they are written.
 type dateEvidence struct {
-	count      int64
-	other      bool    // some value is not a date
-	day, month example // values that are dates only if that part is first
-	ambiguous  example // a value such as 01/02/2030
-	form       timeForm
-	unsorted   example // a value that does not sort as text among the others
+	count, others int     // the first values that are dates, and those that are not
+	separator     byte    // within the first date that starts with the year
+	day, month    example // values that are dates only if that part is first
+	ambiguous     example // a value such as 01/02/2030
+	form          timeForm
+	unsorted      example // a value that does not sort as text among the others
 }
 
-// onlyDates reports whether the first values of the column are all dates.
-func (d *dateEvidence) onlyDates() bool { return d.count > 0 && !d.other }
+// mostlyDates reports whether most of the column's first values are dates.
+func (d *dateEvidence) mostlyDates() bool { return d.count > d.others }
 
 // read adds a value to the evidence for the order, and returns one of its readings.
 func (d *dateEvidence) read(text string, declared bool, at dataset.Position) (seconds string, ok bool) {
@@ -155,10 +159,12 @@ func (d *dateEvidence) resolve() (dateOrder, error) {
 		return 0, fmt.Errorf("%s and %s have the day and the month in different orders", d.day, d.month)
 	case month:
 		return monthFirst, nil
-	case !day && d.ambiguous.text != "":
+	case day:
+		return dayFirst, nil
+	case d.ambiguous.text != "":
 		return 0, fmt.Errorf("%s may start with the day or with the month", d.ambiguous)
 	}
-	return dayFirst, nil
+	return anyOrder, nil
 }
 
 // timeForm is the part of their notation that timestamps must share to sort as text.
@@ -170,31 +176,49 @@ type timeForm struct {
 
 func startsWithISODate(text string) bool {
 	year, _ := skipDigits(text)
-	return year == 4 && len(text) >= len(time.DateOnly) && text[7] == text[4] && text[9] != ' '
+	return year == 4 && len(text) >= len(time.DateOnly) && text[7] == text[4] && text[9] >= '0' && text[9] <= '9'
 }
 
-// observe adds a value of a column that has no declared type. It parses only the first values.
+// observe adds a value of a column that has no declared type. After the first values, it parses
+// only those that would not sort.
 func (d *dateEvidence) observe(text string, at dataset.Position) {
-	const timeStart = len("2006-01-02T")
-	iso := startsWithISODate(text)
-	if d.other || !iso && (isMissing(text) || strings.HasSuffix(text, "infinity")) {
+	const maxExcess = 8 // of other values over dates, beyond which the column is not parsed
+	switch sampled := d.count+d.others >= SampleRecords; {
+	case d.others > d.count+maxExcess, sampled && (d.unsorted.text != "" || d.sorts(text)):
+		return
+	case isMissing(text), strings.HasSuffix(text, "infinity"), sampled && !strings.ContainsAny(text, "0123456789"):
 		return
 	}
-	if d.count++; d.count <= SampleRecords {
-		_, ok := d.read(text, false, at)
-		d.other = !ok
-	}
-	switch {
-	case iso && len(text) <= timeStart:
-	case !iso, strings.IndexByte(text, ':') != timeStart+2, strings.EqualFold(text[len(text)-1:], "m"):
+	// With slashes, a date whose year has two digits cannot be a version.
+	if _, ok := d.read(text, strings.Contains(text, "/"), at); !ok {
+		d.others++
+	} else if d.count++; !d.sorts(text) {
 		d.unsorted.offer(text, at)
-	default:
-		form := timeForm{separator: text[timeStart-1], zone: strings.TrimLeft(text[timeStart:], "0123456789:.")}
-		if form.zone == "Z" {
-			form.length = len(text)
-		}
-		if d.form = cmp.Or(d.form, form); d.form != form {
-			d.unsorted.offer(text, at)
-		}
 	}
+}
+
+// sorts reports whether a date sorts as text among the earlier ones.
+func (d *dateEvidence) sorts(text string) bool {
+	const timeStart = len("2006-01-02T")
+	if !startsWithISODate(text) {
+		return false
+	}
+	if d.separator = cmp.Or(d.separator, text[4]); d.separator != text[4] || len(text) <= timeStart {
+		return d.separator == text[4]
+	}
+	if last := text[len(text)-1]; strings.IndexByte(text, ':') != timeStart+2 || last == 'm' || last == 'M' {
+		return false
+	}
+	end := timeStart
+	for end < len(text) && (text[end] >= '0' && text[end] <= ':' || text[end] == '.') {
+		end++
+	}
+	form := timeForm{separator: text[timeStart-1], zone: text[end:]}
+	if form.zone == "Z" {
+		form.length = len(text)
+	}
+	if d.form.separator == 0 {
+		d.form = form
+	}
+	return d.form == form
 }

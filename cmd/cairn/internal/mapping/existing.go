@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/dataset"
+	"github.com/cairndb/cairn/cmd/cairn/internal/human"
 	"github.com/cairndb/cairn/cmd/cairn/internal/textfile"
 	"github.com/cairndb/cairn/engine/search/schema"
 )
@@ -76,22 +77,38 @@ func (m *Mapper) checkKept() error {
 		return conflict("its language is %s; omit --language", x.Language)
 	}
 	var lacking []*column
-	for _, c := range m.profile.columns {
-		if !m.isIndexable(c) || c.values == 0 || c.isElement() && len(c.parent.fieldTypes(x)) > 0 {
+	for _, c := range m.indexableColumns() {
+		if c.values == 0 || c.isElement() && len(c.parent.fieldTypes(x)) > 0 {
 			continue
 		}
 		switch types, wanted := c.fieldTypes(x), c.definitions(m.as); {
 		case len(types) == 0 && c.kinds.is(dataset.Cell) && m.bound.members[c.name].isReadBy(x): // JSON text
+		case len(types) == 0 && x.hasAll(c.scalarFields()):
 		case len(types) == 0:
 			lacking = append(lacking, c)
-		case c.explicit && wanted != nil && !slices.Contains(types, wanted[0][0]):
+		case c.explicit && c.typ != typeJSON && wanted != nil && !slices.Contains(types, wanted[0][0]):
 			return conflict("%s is %s there; omit its --type", textfile.Quote(c.label), types[0])
 		}
 	}
-	if len(lacking) > 0 {
-		m.note("the index %s has no field for %s; add fields with FT.ALTER, or drop the index to derive it again", textfile.Quote(x.name), listColumns(lacking))
+	// The user decides, because a new field excludes the stored keys whose values do not fit it.
+	if fields := m.deriveFields(lacking, x.Fields); len(fields) > 0 {
+		alter := slices.Concat([]string{"FT.ALTER", x.name, "SCHEMA", "ADD"}, slices.Concat(fields...))
+		for i, arg := range alter {
+			alter[i] = human.Word(arg)
+		}
+		m.note("the index %s lacks columns; to search them, run this command and repeat the load: %s", textfile.Quote(x.name), strings.Join(alter, " "))
 	}
 	return nil
+}
+
+// hasAll reports whether there are fields, and the index reads the path of each.
+func (x *searchIndex) hasAll(fields []indexField) bool {
+	for _, wanted := range fields {
+		if !slices.ContainsFunc(x.Fields, func(f schema.Field) bool { return f.Identifier == wanted.identifier }) {
+			return false
+		}
+	}
+	return len(fields) > 0
 }
 
 // fieldTypes returns the types of the fields that an index has for a column or its elements.
@@ -118,11 +135,11 @@ func (m *Mapper) bind(x *searchIndex) {
 			}
 		}
 		c := m.profile.root.find(steps)
-		if b.column = c; c != nil && c.dates.onlyDates() {
+		if b.column = c; c != nil && c.dates.mostlyDates() {
 			b.dates, _ = c.dates.resolve() // ambiguous dates stay text
 		}
 		// Adapting a nested value means parsing it again, which complete evidence can rule out.
-		if len(m.indexes) > 1 || !m.needsTypes() || !b.fitsAll() {
+		if !m.knowsAll(b) || !b.fitsAll() {
 			m.bound.add(steps, b)
 		}
 		if !x.coversAll(&m.template) {
@@ -135,4 +152,37 @@ func (m *Mapper) bind(x *searchIndex) {
 			m.note("the index %s %s", textfile.Quote(x.name), text)
 		}
 	}
+}
+
+// knowsAll reports whether the evidence covers every value that a field reads, and no other index
+// can change those values.
+func (m *Mapper) knowsAll(b *binding) bool {
+	if b.column == nil || m.sampled || len(m.indexes) > 1 || !b.index.coversAll(&m.template) {
+		return false
+	}
+	for c := b.column; c.parent != nil; c = c.parent {
+		// The JSON text in a cell is not examined, and [*] also matches the members of an object.
+		if c.parent.kinds.has(dataset.Cell) || c.isElement() && c.parent.kinds.has(dataset.Object) {
+			return false
+		}
+	}
+	return true
+}
+
+// AcceptedFields returns the names of the fields of an index that are certain to accept every
+// result of Map, so that the caller need not check them. It is valid after Prepare.
+func (m *Mapper) AcceptedFields(index string) (names []string) {
+	for _, c := range m.profile.columns {
+		for _, b := range c.bindings {
+			conflicts := func(other *binding) bool { return other != b && !(other.isTextual() && b.isTextual()) }
+			alone := !slices.ContainsFunc(c.bindings, conflicts)
+			for outer := c.parent; outer != nil; outer = outer.parent {
+				alone = alone && len(outer.bindings) == 0
+			}
+			if b.index.name == index && alone && m.knowsAll(b) && b.fitsAllAdapted() {
+				names = append(names, b.Name)
+			}
+		}
+	}
+	return names
 }

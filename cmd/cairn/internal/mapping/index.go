@@ -19,7 +19,7 @@ const maxLabelValue = 64
 
 // deriveIndex builds the FT.CREATE command.
 func (m *Mapper) deriveIndex() (*searchIndex, error) {
-	fields := m.deriveFields()
+	fields := m.deriveFields(m.indexableColumns(), nil)
 	if len(fields) == 0 {
 		return nil, errors.New("--index: no column can be indexed; choose types with --type, or pass --as json for nested values")
 	}
@@ -59,25 +59,29 @@ func (m *Mapper) chooseLanguage() string {
 	return language
 }
 
-// deriveFields returns the arguments for each field of the schema.
-func (m *Mapper) deriveFields() [][]string {
-	columns := slices.DeleteFunc(slices.Clone(m.profile.columns), func(c *column) bool { return !m.isIndexable(c) })
-	s := fieldList{as: m.as, aliases: map[string]*column{}}
+// deriveFields returns the arguments for each field that the columns add to the existing ones.
+func (m *Mapper) deriveFields(columns []*column, existing []schema.Field) [][]string {
+	s, limit := fieldList{aliases: map[string]*column{}}, schema.MaxFields-len(existing)
 	for _, c := range slices.Backward(columns) {
 		s.aliases[c.label] = c // a column has the first claim to its own name
 	}
+	for _, f := range existing {
+		s.aliases[f.Name] = nil
+	}
 	var included, omitted []*column
 	for _, c := range columns {
-		fits := c.explicit || len(s.fields) < schema.MaxFields-len(m.profile.overrides)
-		if definitions := c.definitions(m.as); fits && definitions != nil && s.add(c, c.label, definitions[0]) {
+		fits := c.explicit || len(s.fields) < limit-len(m.profile.overrides)
+		if fields := c.fields(m.as); fits && fields != nil && s.add(c, c.label, fields[0]) {
 			included = append(included, c)
 		} else {
 			omitted = append(omitted, c)
 		}
 	}
 	for _, c := range included {
-		if definitions := c.definitions(m.as); len(definitions) > 1 && len(s.fields) < schema.MaxFields {
-			s.add(c, c.label+"_"+strings.ToLower(definitions[1][0]), definitions[1])
+		for _, f := range c.fields(m.as)[1:] {
+			if len(s.fields) < limit {
+				s.add(c, c.label+"_"+strings.ToLower(f.definition[0]), f)
+			}
 		}
 	}
 	if len(omitted) > 0 {
@@ -91,7 +95,6 @@ func (m *Mapper) deriveFields() [][]string {
 
 // fieldList is the schema of an index.
 type fieldList struct {
-	as      string
 	fields  [][]string
 	aliases map[string]*column // the column that may still use a name, or nil once it is in use
 }
@@ -103,11 +106,8 @@ var (
 )
 
 // add adds a field, unless both it and an earlier one would have to be the first.
-func (s *fieldList) add(c *column, label string, definition []string) bool {
-	identifier, at := c.name, len(s.fields)
-	if s.as == AsJSON {
-		identifier = c.path()
-	}
+func (s *fieldList) add(c *column, label string, f indexField) bool {
+	identifier, at := f.identifier, len(s.fields)
 	firstIsFree := at == 0 || !slices.Contains(flagOptions, strings.ToUpper(s.fields[0][0]))
 	switch word := strings.ToUpper(identifier); {
 	case slices.Contains(flagOptions, word) && !firstIsFree:
@@ -119,7 +119,7 @@ func (s *fieldList) add(c *column, label string, definition []string) bool {
 	if alias := s.claimAlias(c, label); alias != identifier {
 		field = append(field, "AS", alias)
 	}
-	s.fields = slices.Insert(s.fields, at, append(field, definition...))
+	s.fields = slices.Insert(s.fields, at, append(field, f.definition...))
 	return true
 }
 
@@ -137,6 +137,10 @@ func (s *fieldList) claimAlias(c *column, label string) string {
 	}
 }
 
+func (m *Mapper) indexableColumns() []*column {
+	return slices.DeleteFunc(slices.Clone(m.profile.columns), func(c *column) bool { return !m.isIndexable(c) })
+}
+
 // isIndexable reports whether a column is stored as values that an index can refer to.
 func (m *Mapper) isIndexable(c *column) bool {
 	switch {
@@ -144,15 +148,57 @@ func (m *Mapper) isIndexable(c *column) bool {
 		return false
 	case m.as == AsHash:
 		return c.parent == &m.profile.root
-	case c.typ == typeJSON:
+	case c.isStructured() && c.kinds&^containers == 0:
 		return false
 	}
 	for ; c.parent != nil; c = c.parent {
-		if c.isElement() && c.parent.typ != typeJSON { // [*] would also match the members of objects
+		if c.isElement() && !c.parent.isStructured() {
 			return false
 		}
 	}
 	return true
+}
+
+// isStructured reports whether the values inside a column of documents get fields of their own.
+// Otherwise the column's field reads them, which is possible only for an array of scalars.
+func (c *column) isStructured() bool {
+	return c.typ == typeJSON ||
+		c.typ == typeMixed && (c.kinds.has(dataset.Object) || c.elements != nil && c.elements.kinds&containers != 0)
+}
+
+// indexField is a field of a schema, without its name.
+type indexField struct {
+	identifier string
+	definition []string // the type and its options
+}
+
+// fields returns the fields that find the values of a column, with the main one first.
+func (c *column) fields(as string) (fields []indexField) {
+	identifier := c.name
+	if as == AsJSON {
+		if identifier = c.path(); c.isStructured() {
+			return c.scalarFields()
+		}
+	}
+	for _, definition := range c.definitions(as) {
+		fields = append(fields, indexField{identifier, definition})
+	}
+	return fields
+}
+
+// scalarFields returns a field for each type of scalar in a column of documents. Their paths have
+// filters, because an object would exclude its document from the index.
+func (c *column) scalarFields() (fields []indexField) {
+	add := func(occurs bool, condition, typ string) {
+		if occurs {
+			fields = append(fields, indexField{c.pathWhere(condition), []string{typ}})
+		}
+	}
+	add(c.kinds&texts != 0, isString, "TEXT")
+	add(c.text.wordless, isString, "TAG")
+	add(c.kinds.has(dataset.Number), isNumber, "NUMERIC")
+	add(c.kinds.has(dataset.Bool), isBoolean, "TAG")
+	return fields
 }
 
 // definitions returns the type and options of the column's field in an index, or nil if no type
@@ -195,12 +241,10 @@ func (c *column) indexedType(as string) valueType {
 	}
 	switch {
 	case c.typ == typeVector, c.explicit && c.typ != typeJSON:
-	case c.vectors.fractions && c.vectors.dimension > 0, c.vectors.named && c.typ == typeJSON:
+	case c.vectors.fractions && c.vectors.dimension > 0, c.resemblesVectors():
 		return typeSkip // as words, the digits of embeddings would bloat the index
 	case as == AsHash && kinds&containers != 0, c.typ == typeEmpty && (as == AsHash || c.empty > 0):
 		return typeText
-	case kinds&containers != 0:
-		return typeSkip
 	case as == AsHash && c.typ == typeNumber && c.large.text != "":
 		return typeTag
 	case kinds.is(dataset.Number):
@@ -222,5 +266,5 @@ func (c *column) tags() *textEvidence {
 
 // hasWords reports whether tags have words that a query without a field name should find.
 func (c *column) hasWords() bool {
-	return c.text.hasPhrases() && !c.dates.onlyDates() || c.isCategory() && !c.isMost(c.codes) && !c.hasOnlyBooleans()
+	return c.text.hasPhrases() && (c.dates.count == 0 || c.dates.others > 0) || c.isCategory() && !c.isMost(c.codes) && !c.hasOnlyBooleans()
 }

@@ -49,6 +49,8 @@ type Mapper struct {
 	kept     *searchIndex   // the existing index that has the name of Options.Index
 	bound    bindingTree
 	inFile   bool // the current file has had records
+	table    bool // the last record was a row
+	sampled  bool // the evidence may lack some records
 
 	examined, mapped int64
 	create           []string
@@ -103,8 +105,9 @@ func (m *Mapper) Examine(r *dataset.Record) error {
 		return nil
 	}
 	m.examined++
-	m.inFile = true
+	m.inFile, m.table = true, r.Table
 	m.profile.hasCells = m.profile.hasCells || slices.ContainsFunc(r.Fields, func(f dataset.Field) bool { return f.Kind == dataset.Cell })
+	m.sampled = m.sampled || !m.needsTypes()
 	key, complete, err := m.template.expand(m.buf[:0], r, m.examined)
 	m.buf = key
 	switch {
@@ -132,7 +135,7 @@ var ErrNoRecords = errors.New("the file has no records")
 func (m *Mapper) EndFile() error {
 	if name := m.template.unknownField(); m.inFile && name != "" {
 		err := m.profile.unknown("--key", name)
-		if path := m.profile.longestArray(); m.examined == 1 && path != "" {
+		if path := m.enclosedRecords(); path != "" {
 			err = fmt.Errorf("%w (to load the elements of the array, pass --records %s)", err, shell.Quote(path))
 		}
 		return err
@@ -142,22 +145,30 @@ func (m *Mapper) EndFile() error {
 	return nil
 }
 
+// enclosedRecords returns the path of an array of records if the input is one document around it.
+func (m *Mapper) enclosedRecords() string {
+	if m.examined != 1 || m.table {
+		return ""
+	}
+	return m.profile.longestArray()
+}
+
 // Prepare ends the examination. It fails if the options do not fit the records.
 func (m *Mapper) Prepare() error {
 	if m.examined == 0 {
 		return ErrNoRecords
 	}
-	if path := m.profile.longestArray(); m.examined == 1 && path != "" {
+	if path := m.enclosedRecords(); path != "" {
 		m.note("the file is one record; to load the elements of its array, pass --records %s", shell.Quote(path))
 	}
-	if err := m.profile.resolve(m.as); err != nil {
+	if err := m.profile.resolve(m.as, m.index != ""); err != nil {
 		return err
 	}
 	if err := m.prepareIndexes(); err != nil {
 		return err
 	}
 	for _, c := range m.profile.columns {
-		if c.kinds.is(dataset.Cell) && c.typ == typeNumber && m.as != AsHash && len(c.bindings) == 0 {
+		if c.kinds.is(dataset.Cell) && c.typ == typeNumber && c.nan.text == "" && m.as != AsHash && len(c.bindings) == 0 {
 			c.convert()
 		}
 		if remark := c.remark(m.as, m.create != nil); remark != "" && (m.as != AsHash || m.needsTypes() || c.isAdopted()) {

@@ -177,13 +177,102 @@ func TestEveryValueIsFound(t *testing.T) {
 			for i, row := range rows {
 				d, err := analyze(m.indexes[0].Schema, writes[i])
 				for j, v := range row {
-					if err != nil || v != "" && !finds(m.profile.root.members[names[j]], fmt.Sprint(v), d) {
+					c := m.profile.root.members[names[j]]
+					if missing := v == "" || v == "NaN" && c.typ == typeNumber; err != nil || !missing && !finds(c, fmt.Sprint(v), d) {
 						t.Fatalf("%q does not find %v in %q: %v", m.Index(), v, writes[i], err)
 					}
 				}
 			}
 		}
 	})
+}
+
+// drawValue draws a JSON value whose paths have different types from one call to the next.
+func drawValue(t *rapid.T, depth int, scalars []any, drawn *[]any) any {
+	switch rapid.IntRange(0, min(3, 3*depth)).Draw(t, "kind") {
+	case 2:
+		return []any{drawValue(t, depth-1, scalars, drawn), drawValue(t, depth-1, scalars, drawn)}
+	case 3:
+		return map[string]any{rapid.SampledFrom([]string{"a", "@b"}).Draw(t, "name"): drawValue(t, depth-1, scalars, drawn)}
+	}
+	*drawn = append(*drawn, rapid.SampledFrom(scalars).Draw(t, "scalar"))
+	return (*drawn)[len(*drawn)-1]
+}
+
+// drawDocuments returns JSON Lines, and the scalars in each line.
+func drawDocuments(t *rapid.T, scalars ...any) (content string, drawn [][]any) {
+	drawn = make([][]any, rapid.IntRange(1, 4).Draw(t, "records"))
+	for i := range drawn {
+		line, _ := stdjson.Marshal(map[string]any{"v": drawValue(t, 3, scalars, &drawn[i])})
+		content += string(line) + "\n"
+	}
+	return content, drawn
+}
+
+func TestEveryNestedValueIsFound(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		content, scalars := drawDocuments(t, "OR", "red oak", "-", true, false, 7, -2.5)
+		o := Options{Key: "k:#{#}", Index: "i"}
+		m, writes, err := mapAll(o, dataset.Options{}, content)
+		if err != nil {
+			t.Fatal(err)
+		}
+		x, all := m.indexes[0], new(column)
+		for i := range x.Fields {
+			all.bindings = append(all.bindings, &binding{Field: &x.Fields[i], index: x})
+		}
+		for i, write := range writes {
+			d, err := analyze(x.Schema, write)
+			for _, v := range scalars[i] {
+				if err != nil || !finds(all, fmt.Sprint(v), d) {
+					t.Fatalf("%q does not find %v in %q: %v", m.Index(), v, write, err)
+				}
+			}
+		}
+		later, again, err := mapAll(o, dataset.Options{}, content, m.Index())
+		if !reflect.DeepEqual(writes, again) || strings.Contains(fmt.Sprint(later.Notes()), "FT.ALTER") {
+			t.Fatalf("a repeated load gives %q instead of %q, or lacks columns: %v", again, writes, err)
+		}
+	})
+}
+
+func TestAcceptedFieldsRejectNothing(t *testing.T) {
+	path := rapid.SampledFrom([]string{"$.v", "$.v[*]", "$.v.a", "$.v[*].a"})
+	typ := rapid.SampledFrom([]string{"TEXT", "TAG", "NUMERIC", "VECTOR FLAT 6 TYPE FLOAT32 DIM 2 DISTANCE_METRIC L2"})
+	rapid.Check(t, func(t *rapid.T) {
+		content, _ := drawDocuments(t, 1, 2.5, "3", "x", "", "NaN", true, nil)
+		fields := map[string]string{}
+		for _, name := range []string{"f", "g"} {
+			fields[name] = " " + path.Draw(t, "path") + " AS " + name + " " + typ.Draw(t, "type")
+		}
+		create := strings.Fields("FT.CREATE i ON JSON SCHEMA" + fields["f"] + fields["g"])
+		m, writes, err := mapAll(Options{Key: "k:#{#}", Index: "i"}, dataset.Options{}, content, create)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, name := range m.AcceptedFields("i") {
+			s, _ := schema.Parse(strings.Fields("ON JSON SCHEMA" + fields[name]))
+			for _, write := range writes {
+				if _, err := analyze(s, write); err != nil {
+					t.Fatalf("%q, %q: %v", create, write, err)
+				}
+			}
+		}
+	})
+}
+
+func TestValuesAfterTheSample(t *testing.T) {
+	content := "n,at\n" + strings.Repeat("1,2024-01-31\n", SampleRecords) + "x,01/02/2024\n"
+	m, writes, err := mapAll(Options{Key: "k:#{#}"}, dataset.Options{}, content, strings.Fields("FT.CREATE i SCHEMA n NUMERIC at NUMERIC"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := writes[SampleRecords][5]; got != "01/02/2024" {
+		t.Errorf("an ambiguous date is stored as %s", got)
+	}
+	if names := m.AcceptedFields("i"); names != nil {
+		t.Errorf("a sample vouches for %q", names)
+	}
 }
 
 func TestWideTable(t *testing.T) {

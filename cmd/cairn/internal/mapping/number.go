@@ -80,6 +80,8 @@ func isLargeInteger(text string) bool {
 	return rest == "" && (n > len(limit) || n == len(limit) && text >= limit)
 }
 
+func isNaN(text string) bool { return len(text) == len("NaN") && strings.EqualFold(text, "NaN") }
+
 var placeholders = []string{"-", "–", "na", "n/a", "#n/a", "nan", "nat", "null", "none", `\n`}
 
 // isMissing reports whether a cell is a common placeholder for a missing value.

@@ -4,6 +4,7 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/cairndb/cairn/cmd/cairn/internal/dataset"
 	"github.com/cairndb/cairn/engine/json"
 )
 
@@ -17,12 +18,36 @@ func (c *column) path() string {
 	switch {
 	case c.parent == nil:
 		return "$"
+	case c.isElement() && c.parent.kinds.has(dataset.Object):
+		return c.parent.path() + "[0:]" // [*] would also match the members of the objects
 	case c.isElement():
 		return c.parent.path() + "[*]"
 	case plainName.MatchString(c.name):
 		return c.parent.path() + "." + c.name
 	}
 	return c.parent.path() + "[" + string(json.AppendQuoted(nil, []byte(c.name))) + "]"
+}
+
+// JSONPath has no test for a type, but values of different types never compare as true.
+const (
+	isString  = `@>=""`
+	isNumber  = `@>=0||@<0`
+	isBoolean = `@==true||@==false`
+)
+
+// pathWhere returns the JSONPath of those values of the column that satisfy a condition. A filter
+// selects among the children of a value, so it applies to the innermost array around the column.
+// Without an array, it selects the members of the parent that equal the column's value.
+func (c *column) pathWhere(condition string) string {
+	if !c.inArray() {
+		return c.parent.path() + "[?((" + condition + ")&&@==" + c.path() + ")]"
+	}
+	element := c
+	for !element.isElement() {
+		element = element.parent
+	}
+	rest := strings.TrimPrefix(c.path(), element.path())
+	return element.parent.path() + "[?(" + strings.ReplaceAll(condition, "@", "@"+rest) + ")]" + rest
 }
 
 // step selects a member of an object, or all elements of an array.

@@ -151,6 +151,9 @@ func (p *profile) addValue(c *column, f dataset.Field, r *dataset.Record) error 
 	if err != nil || !containers.has(f.Kind) || c.typ == typeVector {
 		return err
 	}
+	if v := &c.vectors; v.dimension > 0 && v.fractions && !v.rounded && c.elements != nil && c.elements.kinds.has(dataset.Number) {
+		return nil // further small numbers add no evidence
+	}
 	return p.addChildren(c, f, r)
 }
 
@@ -168,8 +171,8 @@ func (p *profile) addChildren(c *column, f dataset.Field, r *dataset.Record) (er
 	return err
 }
 
-// resolve chooses the type of each column.
-func (p *profile) resolve(as string) (err error) {
+// resolve chooses the type of each column. If they are indexed, NaN is a missing number.
+func (p *profile) resolve(as string, indexed bool) (err error) {
 	for _, point := range p.points {
 		if i := slices.Index(point.found[:], false); i >= 0 {
 			return p.unknown("--type", point.sources[i])
@@ -183,6 +186,7 @@ func (p *profile) resolve(as string) (err error) {
 	for _, c := range p.columns {
 		switch {
 		case !c.explicit:
+			c.omitsNaN = indexed && c.numeric > 0
 			c.typ = c.infer(as)
 		case c.typ == typeDate && c.order == 0:
 			if c.order, err = c.dates.resolve(); err != nil {

@@ -39,14 +39,14 @@ func (c *column) remark(as string, deriving bool) string {
 	case c.explicit:
 	case c.large.text != "" && c.isIndexedAs(schema.Numeric):
 		return fmt.Sprintf("the index rounds numbers of %s such as %s; --type %s keeps them distinct", name, c.large, c.flag(typeTag))
-	case textual && c.dates.onlyDates() && c.dates.unsorted.text != "":
+	case textual && c.dates.mostlyDates() && c.dates.unsorted.text != "":
 		return fmt.Sprintf("%s does not sort by time, because of the form of %s; --type %s converts it", name, c.dates.unsorted, c.flag(typeDate))
 	case c.isAdopted():
 	case textual && c.large.text != "" && c.typ == typeNumber:
 		return fmt.Sprintf("%s is a TAG, because an index rounds numbers such as %s; for range queries, pass --type %s", name, c.large, c.flag(typeNumber))
 	case deriving && c.typ != typeVector && c.vectors.dimension >= minDimension && !c.inArray():
 		return fmt.Sprintf("%s stays a list of numbers; --type %s indexes it as FLOAT32 vectors, which keep 7 digits", name, c.flag(typeVector))
-	case deriving && c.typ == typeJSON && c.vectors.named:
+	case deriving && c.resemblesVectors():
 		return fmt.Sprintf("%s is not indexed as a vector; --type %s converts it or shows the cause", name, c.flag(typeVector))
 	case !c.isMost(c.numeric), codeName.MatchString(c.words()), idName.MatchString(c.words()):
 	case deriving && c.kinds.is(dataset.String):
@@ -78,7 +78,8 @@ func (b *binding) remark() string {
 
 // noteChange reports that values of a kind are adapted to an index.
 func (m *Mapper) noteChange(b *binding, how change, from dataset.Kind) {
-	if from == dataset.Cell && m.as != AsHash && how&(toNull|toNumber|toArray) != 0 {
+	omitsNaN := how == toNull && b.column != nil && b.column.nan.text != ""
+	if from == dataset.Cell && m.as != AsHash && !omitsNaN && how&(toNull|toNumber|toArray) != 0 {
 		return // a cell has no type of its own
 	}
 	label, text := b.Name, map[change]string{
@@ -99,6 +100,8 @@ func (m *Mapper) noteChange(b *binding, how change, from dataset.Kind) {
 			return
 		} else if how == toBlob && b.index.derived {
 			text += "; --type " + c.flag(typeJSON) + " prevents that"
+		} else if omitsNaN && b.index.derived {
+			text += "; --type " + c.flag(typeTag) + " prevents that"
 		}
 	}
 	m.note("%s is stored as the index %s requires: %s", textfile.Quote(label), textfile.Quote(b.index.name), text)

@@ -15,6 +15,10 @@ import (
 // minDimension is the length below which an array is a vector only if its name suggests that.
 const minDimension = 16
 
+// maxComponent bounds the elements of embeddings. Models compute those in at most FLOAT32, so
+// further digits carry no information. Larger numbers are data, such as prices or coordinates.
+const maxComponent = 1000
+
 // parseVector returns the array of numbers in the text of f and its length, or else -1.
 func parseVector(f dataset.Field) (v json.Value, dimension int) {
 	if !strings.HasPrefix(strings.TrimSpace(f.Text), "[") {
@@ -37,7 +41,7 @@ type vectorEvidence struct {
 	named     bool // the column's name suggests vectors
 	dimension int  // the length of all values, or -1 if they differ or are not arrays of numbers
 	fractions bool // some element is not an integer
-	rounded   bool // FLOAT32 changes some element; with named, only the integer part counts
+	rounded   bool // FLOAT32 changes some element; with named, only those above maxComponent count
 }
 
 func (e *vectorEvidence) observe(f dataset.Field) {
@@ -53,13 +57,18 @@ func (e *vectorEvidence) observe(f dataset.Field) {
 	for c := v.Cursor(0); (e.named || n >= minDimension) && c.Next(); {
 		x := c.Value.Float()
 		e.fractions = e.fractions || x != math.Trunc(x)
-		e.rounded = e.rounded || math.Abs(x) > maxExactInteger || !e.named && !fitsFloat32(x)
+		e.rounded = e.rounded || math.Abs(x) > maxExactInteger || (!e.named || math.Abs(x) > maxComponent) && !fitsFloat32(x)
 	}
 }
 
 // isVector reports whether the values are embeddings. Only a hash stores them as FLOAT32.
 func (e *vectorEvidence) isVector(as string) bool {
 	return (e.named && e.dimension > 1 || e.fractions && e.dimension >= minDimension) && (!e.rounded || as != AsHash && e.fractions)
+}
+
+// resemblesVectors reports whether lists of numbers are named like embeddings, but stay lists.
+func (c *column) resemblesVectors() bool {
+	return c.vectors.named && c.typ == typeJSON && c.elements != nil && c.elements.kinds.is(dataset.Number)
 }
 
 // fitsFloat32 reports whether x is a FLOAT32, or the shortest decimal form of one.
