@@ -188,3 +188,10 @@ func TestValuesFromEnvironment(t *testing.T) {
 		}
 	}
 }
+
+func TestFlagWithinAList(t *testing.T) {
+	testnode.Parallel(t)
+	if got := cairn(t, exitUsage, "load", "a.csv", "--dry-run", "b.csv"); !strings.Contains(got, "before the flags") {
+		t.Errorf("got %q", got)
+	}
+}

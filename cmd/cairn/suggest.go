@@ -81,6 +81,11 @@ func explainParseError(root *kong.Node, args []string, err error) error {
 	if advice := redisCLIAdvice(err); node.Name == "cli" && advice != "" {
 		return usageError("%s", advice)
 	}
+	// Kong ends a list at the first flag. The word is not added to the list, because it could also be
+	// the rest of a flag's unquoted value.
+	if slices.ContainsFunc(node.Positional, (*kong.Value).IsSlice) && strings.HasPrefix(err.Error(), "unexpected argument") {
+		err = fmt.Errorf("%w; put all arguments before the flags, and quote values that contain spaces", err)
+	}
 	return usageError("%w (see %s --help)", err, commandPath(node))
 }
 
