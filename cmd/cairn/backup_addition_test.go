@@ -13,12 +13,18 @@ import (
 func TestAddingAShardLeavesNoBackupGap(t *testing.T) {
 	testnode.Parallel(t)
 	url := "file://" + t.TempDir()
-	// A short interval makes the new shard's log start before a periodic snapshot would.
 	args := []string{"--backup-url", url, "--backup-recipients", "none", "--backup-log-interval", "1"}
 	first := createCluster(t, 1, 0, args...)[0]
 	awaitBackup(t, first, "before")
-	added := testnode.StartClusterNodes(t, 1, args...)[0]
-	cairn(t, exitOK, "cluster", "add", first.Addr(), added.Addr(), "--yes")
+	// A shard leaves its periodic snapshots to its replica, which has to sync first.
+	nodes := testnode.StartClusterNodes(t, 2, args...)
+	added := nodes[0]
+	cairn(t, exitOK, "cluster", "add", first.Addr(), added.Addr(), nodes[1].Addr(), "--replicas", "1", "--yes", "--no-rebalance")
+	id, err := added.Do("CLUSTER", "MYID")
+	if err != nil {
+		t.Fatal(err)
+	}
+	poll.Until(t, "a migration succeeds", func() bool { return migrateSlots(first, id.Text) == nil })
 	requireNoBackupGap(t, first, url)
 }
 
