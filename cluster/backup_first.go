@@ -15,6 +15,8 @@ const (
 	firstBackupTimeout = 20 * time.Second
 	// firstBackupAttempt is shorter than the time for which a source waits for its target.
 	firstBackupAttempt = 5 * time.Second
+	// firstBackupGrace lets an attempt that has timed out report the storage's error.
+	firstBackupGrace = 500 * time.Millisecond
 )
 
 // firstBackup delays a shard's first import until the shard is backed up. Otherwise the imported
@@ -38,8 +40,8 @@ func (f *firstBackup) await() error {
 	var err error
 	select {
 	case err = <-result:
-	case <-ctx.Done():
-		err = ctx.Err()
+	case <-time.After(firstBackupAttempt + firstBackupGrace):
+		err = context.DeadlineExceeded
 	}
 	if err == nil {
 		f.since.Store(nil)

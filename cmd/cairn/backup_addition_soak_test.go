@@ -5,7 +5,7 @@ package main
 import (
 	"os"
 	"path/filepath"
-	"strings"
+	"regexp"
 	"testing"
 
 	"github.com/cairndb/cairn/tools/testnode"
@@ -25,7 +25,7 @@ func TestAddingAShardWithoutBackupStorage(t *testing.T) {
 		}
 	}
 	cairn(t, exitOK, "cluster", "add", first.Addr(), added.Addr(), "--yes")
-	if want := "point-in-time recovery will have a gap"; !strings.Contains(added.Log(), want) {
-		t.Errorf("the new primary has not logged %q", want)
+	if want := regexp.MustCompile("recovery will have a gap.*not a directory"); !want.MatchString(added.Log()) {
+		t.Errorf("the new primary has not logged %q:\n%s", want, added.Log())
 	}
 }
