@@ -15,10 +15,6 @@ import (
 
 // A workbook is a zip archive of XML parts that refer to each other (ECMA-376). Its cells refer to
 // a table of shared strings, and only a cell's style distinguishes a date from a number.
-//
-// excelize converts only the names of cells. Its iterator of rows returns neither types nor styles,
-// and ends without an error at corrupt XML. Opening a workbook with it can take a hundred times the
-// size of the styles in memory, and fails at invalid attributes that do not affect any value.
 
 // Limits of the unpacked parts of a workbook, in bytes.
 const (

@@ -9,9 +9,13 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/xuri/excelize/v2"
-
 	"github.com/cairndb/cairn/cmd/cairn/internal/textfile"
+)
+
+// The limits of Excel.
+const (
+	maxSheetRows    = 1 << 20
+	maxSheetColumns = 1 << 14
 )
 
 // sheetRows reads the rows of a sheet that have values.
@@ -54,15 +58,15 @@ func (r *sheetRows) next() error {
 
 func (r *sheetRows) checkMerged(cells string) {
 	first, _, _ := strings.Cut(cells, ":")
-	if _, row, _ := excelize.CellNameToCoordinates(first); row > r.header && r.first("merged") {
+	if _, row := parseCellName(first); row > r.header && r.first("merged") {
 		r.addf("warning: the sheet has merged cells, such as %s; only the first cell of each range has the value", textfile.Quote(cells))
 	}
 }
 
 func (r *sheetRows) readRow(row xml.StartElement) error {
 	number, _ := strconv.Atoi(attribute(row, "r")) // optional, as for a cell
-	if r.row = max(number, r.row+1); r.row > excelize.TotalRows {
-		return fmt.Errorf("the sheet exceeds the limit of %d rows", excelize.TotalRows)
+	if r.row = max(number, r.row+1); r.row > maxSheetRows {
+		return fmt.Errorf("the sheet exceeds the limit of %d rows", maxSheetRows)
 	}
 	r.cells, r.texts, r.column = r.cells[:0], r.texts[:0], 0
 	size := 0
@@ -89,22 +93,34 @@ func (r *sheetRows) readRow(row xml.StartElement) error {
 }
 
 // advance moves to the cell with a name such as B7, or else to the next one.
-func (r *sheetRows) advance(name string) (err error) {
+func (r *sheetRows) advance(name string) error {
 	column := r.column + 1
 	if name != "" {
-		column, err = excelize.ColumnNameToNumber(strings.TrimRight(name, "0123456789"))
+		column, _ = parseCellName(name)
 	}
-	if err != nil || column <= r.column || column > excelize.MaxColumns {
-		return corruptWorkbook("the cell %s is out of order, or beyond the limit of %d columns", textfile.Quote(name), excelize.MaxColumns)
+	if column <= r.column || column > maxSheetColumns {
+		return corruptWorkbook("the cell %s is out of order, or beyond the limit of %d columns", textfile.Quote(name), maxSheetColumns)
 	}
 	r.column = column
 	return nil
 }
 
+// parseCellName returns 0 for a part of the name that is missing.
+func parseCellName(name string) (column, row int) {
+	for name = strings.ToUpper(name); name != "" && name[0] >= 'A' && name[0] <= 'Z' && column <= maxSheetColumns; name = name[1:] {
+		column = 26*column + int(name[0]-'A') + 1
+	}
+	row, _ = strconv.Atoi(name)
+	return column, row
+}
+
 // warn reports the first cell for which a remark applies.
 func (r *sheetRows) warn(remark string) {
 	if r.first(remark) {
-		name, _ := excelize.CoordinatesToCellName(r.column, r.row)
+		name := strconv.Itoa(r.row)
+		for n := r.column; n > 0; n = (n - 1) / 26 {
+			name = string(rune('A'+(n-1)%26)) + name
+		}
 		r.addf("warning: cell %s %s", name, remark)
 	}
 }
