@@ -46,7 +46,7 @@ var costCases = []*costCase{
 		`STRLEN @; GETRANGE @ #mid #next; SUBSTR @ -5 -1; SETRANGE @ 100 y; APPEND @ y; GETBIT @ #mid
 		SETBIT @ #mid 1; BITCOUNT @ #mid #next; BITPOS @ 1; BITPOS @ 0 #mid; BITFIELD @ INCRBY u8 #mid 1
 		BITFIELD_RO @ GET u8 #mid; BITRANGEINTARRAY @ 0 -1 LIMIT 5; SET @ y; SET @ y IFEQ z; SETNX @ y
-		SETEX @ 9999 y; PSETEX @ 9999999 y; MSET @ y; MSETNX @ y; MSETEX 1 @ y KEEPTTL; DELIFEQ @ y
+		SETEX @ 9999 y; PSETEX @ 9999999 y; CAIRN.SET @ y; MSET @ y; MSETNX @ y; MSETEX 1 @ y KEEPTTL; DELIFEQ @ y
 		DELEX @ IFEQ y`},
 	{"key", 40_000, `r('set', k, ('x'):rep(n), 'ex', 99999)`,
 		`EXISTS @; TYPE @; TOUCH @; TTL @; PTTL @; EXPIRETIME @; PEXPIRETIME @; PERSIST @; PEXPIRE @ 9999999

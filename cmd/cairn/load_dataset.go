@@ -12,6 +12,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"text/tabwriter"
+	"time"
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/dataset"
 	"github.com/cairndb/cairn/cmd/cairn/internal/human"
@@ -107,12 +108,14 @@ func (c *loadCmd) openDataset(ctx context.Context, left *load.LeftOut) (d *load.
 func (c *loadCmd) examine(out *output, d *load.Dataset, left *load.LeftOut) error {
 	const minShown = 100_000 // records; fewer take no noticeable time
 	var bar *progress.Bar
+	start := time.Now()
 	err := d.Examine(func(records int64) {
 		if records < minShown {
 			return
 		}
 		if bar == nil {
 			bar = progress.NewBar(out.stderr, "Checking", "records", 0)
+			bar.Backdate(start)
 		}
 		bar.Set(records)
 	})
@@ -190,6 +193,8 @@ func (c *loadCmd) advise(out *output, access wire.Access, err error) error {
 	if e == nil {
 		return err
 	}
+	o, _ := c.datasetOptions() // invalid options get no advice
+	e.VerifyID(context.Background(), c.paths(), o.Format)
 	c.printAdvice(out.stderr, e, c.avoidCollisions(access, e.Advice))
 	return e
 }
@@ -197,14 +202,14 @@ func (c *loadCmd) advise(out *output, access wire.Access, err error) error {
 // avoidCollisions adapts a suggestion to the target, and returns a note for the user, or "".
 func (c *loadCmd) avoidCollisions(access wire.Access, a *mapping.Advice) string {
 	if c.Dir != "" { // a new directory has no keys
-		return load.AvoidCollisions(nil, a)
+		return load.AvoidCollisions(nil, a, "")
 	}
 	l, err := c.connect(context.Background(), access)
 	if err != nil {
-		load.AvoidCollisions(nil, a)
+		load.AvoidCollisions(nil, a, c.paths()[0])
 		return fmt.Sprintf("The target was not checked for existing keys (%v). Add --dry-run to count the keys that would be replaced.", err)
 	}
-	note := load.AvoidCollisions(l, a)
+	note := load.AvoidCollisions(l, a, c.paths()[0])
 	_ = l.Close(nil) // nothing was written
 	return note
 }

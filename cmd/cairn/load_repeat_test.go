@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/cairndb/cairn/cmd/cairn/internal/mapping"
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
@@ -31,8 +32,8 @@ func TestLoadCountsNewAndReplacedKeys(t *testing.T) {
 	target := testnode.StartCairn(t)
 	load, node := loadInto(t, target), dial(t, target)
 	first, second := saveData(t, "a.csv", "id,n\n1,a\n2,a\n"), saveData(t, "b.csv", "id,n\n2,b\n3,b\n3,c\n2,c\n4,c\n")
-	for _, rule := range []string{"+command", "-command"} { // the second hides the option EXISTED
-		mustReply(t, node, "ACL", "SETUSER", "default", rule)
+	for _, rule := range []string{"+", "-"} { // without these commands, the load falls back to EXISTS
+		mustReply(t, node, "ACL", "SETUSER", "default", rule+"command", rule+"cairn.set")
 		for _, as := range []string{"hash", "json", "string"} {
 			key := "--key=" + as + rule + ":#{id}"
 			load(exitOK, ": 2 new, 0 replaced", first, key)
@@ -43,8 +44,12 @@ func TestLoadCountsNewAndReplacedKeys(t *testing.T) {
 	load(exitOK, `"replaced": 0`, first, "--key", "k:#{id}", "--json")
 	mustReply(t, node, "ACL", "SETUSER", "default", "-exists")
 	load(exitOK, target.Addr()+"\n", first, "--key", "k:#{id}")
-	mustReply(t, node, "ACL", "SETUSER", "default", "+command")
+	mustReply(t, node, "ACL", "SETUSER", "default", "+command", "+cairn.set")
 	load(exitOK, ": 0 new, 2 replaced", first, "--key", "k:#{id}")
+	load(exitOK, ": 0 new, 2 replaced", first, "--key", "k:#{id}", "--as", "string", "--ttl", "1h")
+	if ttl := mustReply(t, node, "TTL", "k:1").Int(); ttl <= 0 || ttl > 3600 {
+		t.Errorf("got the TTL %d", ttl)
+	}
 }
 
 func TestSuggestedKeysReplaceNothing(t *testing.T) {
@@ -58,12 +63,24 @@ func TestSuggestedKeysReplaceNothing(t *testing.T) {
 	if key := suggest(a); key == suggest(b) || key != suggest(a) {
 		t.Errorf("the numbered key %s does not depend on the content alone", key)
 	}
+	a, b = saveData(t, "shops.csv", "id,n\n1,a\n"), saveData(t, "shops.csv", "id,n\n1,b\n")
+	if key := suggest(a); key == suggest(b) {
+		t.Errorf("two files that are not loaded yet both get the key %s", key)
+	}
+	long := []byte("id,n\n")
+	for i := range mapping.AdviceRecords {
+		long = fmt.Appendf(long, "%d,a\n", i)
+	}
+	for last, want := range map[string]string{"-1,a": "#{id}", "7,a": "#{#}", ",a": "#{#}"} {
+		mentions(t, suggest(saveData(t, "long.csv", string(long)+last)), want)
+	}
 	for i := range 3 {
 		if i == 2 {
 			mustReply(t, dial(t, target), "ACL", "SETUSER", "default", "-scan")
 		}
 		path := saveData(t, "users.csv", fmt.Sprintf("id,n\n1,%d\n", i))
 		load(exitOK, "1 new, 0 replaced", path, "--key", suggest(path))
+		_ = os.Remove(path) // so that only the target shows the collision
 	}
 	dir := filepath.Dir(saveData(t, "a.csv", "id,n\n1,a\n"))
 	if err := os.Rename(saveData(t, "b.csv", "id,n\n1,b\n"), filepath.Join(dir, "b.csv")); err != nil {
@@ -146,6 +163,9 @@ func TestLoadSavesRejects(t *testing.T) {
 		t.Errorf("got exit code %d, %s, %v", code, stdout, err)
 	}
 	load(exitFailure, "another key prefix", path, "--key", "n:#{#}", "--rejects", rejects, "--dry-run")
+	load(exitFailure, "HSET n:5 id 5", path, "--key", "n:#{#}", "--rejects", rejects, "--dry-run")
+	load(exitFailure, "without --encoding", path, key, "--rejects", rejects, "--encoding", "windows-1251")
+	load(exitFailure, "for each header", path, saveData(t, "d.csv", "n;id\n1;\n1;9\n"), key, "--rejects", rejects)
 	load(exitOK, "1 key loaded", saveData(t, "c.csv", header+"1;1\r\n"), key, "--rejects", rejects)
 	has(rejects, "")
 }

@@ -116,12 +116,15 @@ func (out *importPreview) advise(l *load.Loader, u *upload, req *importRequest) 
 	if mapper, err := mapping.New(req.Options); err == nil { // open reports the error
 		format.Expected = mapper.KeyFields()
 	}
-	if out.Advice, err = mapping.Advise(u.name, io.NewSectionReader(u.file, 0, u.size), format); out.Advice == nil {
+	out.Advice, err = mapping.AdviseFrom(load.TableName(u.name, format), format, func(fn func(*dataset.Record) error) error {
+		return dataset.Read(u.name, io.NewSectionReader(u.file, 0, u.size), format, fn)
+	})
+	if out.Advice == nil {
 		return err
 	}
 	out.Advice.Columns = out.Advice.Columns[:min(len(out.Advice.Columns), previewColumns)]
 	if req.Key == "" {
-		if note := load.AvoidCollisions(l, out.Advice); note != "" {
+		if note := load.AvoidCollisions(l, out.Advice, ""); note != "" {
 			out.Notes = append(out.Notes, note)
 		}
 		req.Key, req.Records = out.Advice.Key, cmp.Or(req.Records, out.Advice.Records)

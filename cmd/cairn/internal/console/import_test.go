@@ -1,6 +1,7 @@
 package console
 
 import (
+	"archive/zip"
 	"encoding/json"
 	"io"
 	"net/http"
@@ -95,6 +96,57 @@ func TestSecondImport(t *testing.T) {
 		t.Errorf("got %+v", p)
 	}
 	v.imports(table, table.Key, done, "1 new, 1 replaced")
+}
+
+func zipOf(files map[string]string) string {
+	var out strings.Builder
+	w := zip.NewWriter(&out)
+	for name, content := range files {
+		member, _ := w.Create(name)
+		_, _ = io.WriteString(member, content)
+	}
+	_ = w.Close()
+	return out.String()
+}
+
+func TestImportWorkbookAndArchive(t *testing.T) {
+	testnode.Parallel(t)
+	v := openConsole(t, Options{Open: true}, testnode.StartCairn(t).Addr())
+	const schema = "http://schemas.openxmlformats.org/officeDocument/2006/relationships"
+	link := func(kind, id string) string {
+		return `<Relationship Id="` + id + `" Type="` + schema + "/" + kind + `" Target="` + id + `.xml"/>`
+	}
+	text := func(s string) string { return `<c t="inlineStr"><is><t>` + s + "</t></is></c>" }
+	archive, workbook := map[string]string{}, map[string]string{
+		"[Content_Types].xml":        "<Types/>",
+		"_rels/.rels":                "<Relationships>" + link("officeDocument", "xl/workbook") + "</Relationships>",
+		"xl/_rels/workbook.xml.rels": "<Relationships>" + link("worksheet", "lamps") + link("worksheet", "desks") + "</Relationships>",
+		"xl/workbook.xml":            `<workbook xmlns:r="` + schema + `"><sheets><sheet name="lamps" r:id="lamps"/><sheet name="desks" r:id="desks"/></sheets></workbook>`,
+	}
+	for _, name := range []string{"lamps", "desks"} {
+		archive[name+".csv"] = "id,name\n1," + name + "\n"
+		workbook["xl/"+name+".xml"] = "<worksheet><sheetData><row>" + text("id") + text("name") + "</row><row>" + text("1") + text(name) + "</row></sheetData></worksheet>"
+	}
+	for name, content := range map[string]string{"stock.xlsx": zipOf(workbook), "shop.zip": zipOf(archive)} {
+		if p := mustPost[importPreview](v, "import/preview", v.upload(name, content[:len(content)/2])); p.Error == "" {
+			t.Errorf("truncated %s: got %+v", name, p)
+		}
+		req := v.upload(name, content)
+		if p := mustPost[importPreview](v, "import/preview", req); !strings.Contains(p.Error+strings.Join(p.Notes, ""), "desks") {
+			t.Errorf("%s: the tables are not listed in %+v", name, p)
+		}
+		if name == "shop.zip" {
+			req.Member = "desks.csv"
+		} else {
+			req.Sheet = "desks"
+		}
+		p := mustPost[importPreview](v, "import/preview", req)
+		if p.Keys != 1 || !strings.HasSuffix(p.Advice.Key, "-desk:#{id}") {
+			t.Fatalf("%s: got %+v, %+v", name, p, p.Advice)
+		}
+		v.imports(req, p.Advice.Key, done, "1 new, 0 replaced")
+		v.expect("HGET "+p.First[0].Word+" name", `"desks"`)
+	}
 }
 
 // TestUploadSpace checks that a discarded file stays readable, and counts toward the limit, for as

@@ -179,8 +179,8 @@ func (d *Dataset) Records(yield func([]string) error) error {
 	if d.rejects != nil && (err == nil || d.rejects.records > 0) {
 		err = errors.Join(err, d.rejects.commit(d.left))
 	}
-	if d.Rejected() > 0 && len(d.mapper.KeyFields()) == 0 {
-		d.left.addRemark("note: load the corrected records with another key prefix, because #{#} starts at 1 in each load", false)
+	if d.Rejected() > 0 {
+		d.explainReload()
 	}
 	if err != nil {
 		return err
@@ -199,7 +199,11 @@ func (d *Dataset) storeFile(index int, repeats *mapping.Repeats, yield func([]st
 		failed = d.rejects.add(r)
 		return failed
 	}
-	err := d.read(f, f.pipe, reject, func(r *dataset.Record) error {
+	unreadable := func(r *dataset.Record, cause error) error {
+		d.mapper.SkipNumber()
+		return reject(r, cause)
+	}
+	err := d.read(f, f.pipe, unreadable, func(r *dataset.Record) error {
 		f.unit, position = r.Unit, uint64(index)<<fileShift|uint64(r.Number)
 		switch write, skipped, err := d.mapper.Map(r); {
 		case err != nil:
@@ -227,8 +231,8 @@ func (d *Dataset) store(write []string, yield func([]string) error) error {
 	if ttl := d.options.TTL; ttl > 0 {
 		expireAt = strconv.FormatInt(d.left.clock().Add(ttl).UnixMilli(), 10)
 	}
-	if d.counter != nil && d.counter.inReply && d.left.Chunks && write[0] != "SET" {
-		yield = d.counter.replace
+	if d.counter.repliesTo(write) {
+		yield = d.counter.send
 	} else if err := d.counter.beforeWrite(key); err != nil {
 		return err
 	}

@@ -1,11 +1,11 @@
 package load
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -23,6 +23,8 @@ type NoKeyError struct {
 	Notes  []string // on how the file was interpreted
 	// MayBeCommands is set if the lines could also be meant as commands.
 	MayBeCommands bool
+
+	sampled bool // the advice may not cover all records
 }
 
 func (e *NoKeyError) Error() string {
@@ -52,15 +54,24 @@ func AdvisePaths(ctx context.Context, paths []string, format dataset.Options) er
 	return list.advise(paths[0], format)
 }
 
-func (l *fileList) advise(name string, format dataset.Options) error {
-	subject := name
-	if part := cmp.Or(format.Member, format.Sheet); part != "" { // one file has several tables
-		subject = strings.TrimSuffix(name, filepath.Ext(name)) + "-" + strings.NewReplacer("/", "-", " ", "-").Replace(part)
+// TableName returns the name from which a key is suggested. It includes the selected sheet or
+// member, because the tables of one file need distinct keys.
+func TableName(file string, format dataset.Options) string {
+	for _, part := range []string{format.Member, format.Sheet} {
+		if part != "" {
+			file = strings.TrimSuffix(file, filepath.Ext(file)) + "-" + strings.NewReplacer("/", "-", " ", "-").Replace(part)
+		}
 	}
-	advice, err := mapping.AdviseFrom(subject, format, func(fn func(*dataset.Record) error) (err error) {
+	return file
+}
+
+func (l *fileList) advise(name string, format dataset.Options) error {
+	sampled := false
+	advice, err := mapping.AdviseFrom(TableName(name, format), format, func(fn func(*dataset.Record) error) (err error) {
 		for i := 0; i < len(l.files) && err == nil; i++ {
 			err = l.readFile(l.files[i], l.files[i].pipe, format, fn)
 		}
+		sampled = err != nil
 		return err
 	})
 	switch {
@@ -69,15 +80,16 @@ func (l *fileList) advise(name string, format dataset.Options) error {
 	case err != nil:
 		return err
 	}
-	return &NoKeyError{Name: name, Advice: advice, Notes: l.left.Lines()}
+	return &NoKeyError{Name: name, Advice: advice, Notes: l.left.Lines(), sampled: sampled || advice.Records != ""}
 }
 
 // AvoidCollisions changes the suggested key and index so that they belong to no other records, and
-// returns the reason for a change, if it needs one. l is nil if there is no target to ask.
+// returns the reason for a change, if it needs one. l is nil if there is no target to ask. path is the
+// input's, or "".
 //
 // The digest of the content makes a prefix unique, and still gives the same file the same keys.
 // Numbered keys always get it, because any two files have the same numbers.
-func AvoidCollisions(l *Loader, a *mapping.Advice) (note string) {
+func AvoidCollisions(l *Loader, a *mapping.Advice, path string) (note string) {
 	subject, field, _ := strings.Cut(a.Key, ":")
 	numbered := field == "#{#}"
 	if l != nil && !numbered {
@@ -89,6 +101,11 @@ func AvoidCollisions(l *Loader, a *mapping.Advice) (note string) {
 				quoted(key), shell.Quote(a.Key))
 		}
 	}
+	if !numbered && note == "" {
+		if other := findNamesake(path); other != "" {
+			note = fmt.Sprintf("The prefix is unique to this file, because %s has the same name.", other)
+		}
+	}
 	if numbered || note != "" {
 		a.Key = subject + "-" + a.Digest + ":" + field
 	}
@@ -98,6 +115,29 @@ func AvoidCollisions(l *Loader, a *mapping.Advice) (note string) {
 		}
 	}
 	return printable(note)
+}
+
+// findNamesake returns a file of the same name in a sibling directory, such as 2031/sales.csv for
+// 2030/sales.csv, or "". The target cannot reveal that collision until one of them is loaded.
+func findNamesake(path string) string {
+	const maxSiblings = 1000
+	info, err := os.Stat(path)
+	if err != nil || filepath.Dir(path) == "." { // the user has named no directory
+		return ""
+	}
+	parent, err := os.Open(filepath.Join(path, "..", ".."))
+	if err != nil {
+		return ""
+	}
+	defer parent.Close()
+	siblings, _ := parent.Readdirnames(maxSiblings)
+	for _, dir := range siblings {
+		name := filepath.Join(parent.Name(), dir, filepath.Base(path))
+		if other, err := os.Stat(name); err == nil && !os.SameFile(info, other) {
+			return name
+		}
+	}
+	return ""
 }
 
 // findKey returns a key of database 0 that has a prefix without wildcards, or "". Keys are not

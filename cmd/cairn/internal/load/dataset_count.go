@@ -9,8 +9,11 @@ import (
 	"github.com/cairndb/cairn/server/wire"
 )
 
-// existedOption makes replaceCommand reply whether the key existed, which saves a second lookup.
-const existedOption = "EXISTED"
+// These make a write reply whether its key existed, which saves a second request.
+const (
+	existedOption = "EXISTED"   // of replaceCommand
+	countedSet    = "CAIRN.SET" // replaces SET
+)
 
 // KeyCounts divides the distinct keys of a load by whether the target had them before.
 type KeyCounts struct {
@@ -26,28 +29,48 @@ type keyCounter struct {
 	l       *Loader
 	dryRun  bool
 	empty   bool // the target had no keys, so all are new
-	inReply bool // the writes can have existedOption
+	probed  bool
+	inReply bool // see repliesTo
 
 	created atomic.Int64
 	unknown atomic.Bool // the target has rejected a check
 }
 
 func newKeyCounter(l *Loader, dryRun bool) *keyCounter {
-	c := &keyCounter{l: l, dryRun: dryRun, empty: !slices.ContainsFunc(l.Primaries(), l.mayHaveKeys)}
-	c.inReply = !dryRun && !c.empty && l.allPrimaries(func(conn *wire.Conn) (bool, error) {
-		v, err := conn.Do("COMMAND", "DOCS", replaceCommand)
-		return strings.Contains(v.String(), existedOption), err
-	})
-	return c
+	return &keyCounter{l: l, dryRun: dryRun, empty: !slices.ContainsFunc(l.Primaries(), l.mayHaveKeys)}
 }
 
-// replace sends a complete replaceCommand, and counts its key. It requires c.inReply.
-func (c *keyCounter) replace(request []string) error {
-	return c.l.submit(sentCommand{args: append(request, existedOption), slot: slotOf(request[1]), replied: func(v wire.Value, _ string) {
-		if c.l.count(request, v); v.Text == "0" {
-			c.created.Add(1)
-		}
-	}})
+// repliesTo reports whether send can count a write. It asks the target only about the first one,
+// because a dataset stores either strings or other types. It returns false for a nil counter.
+func (c *keyCounter) repliesTo(write []string) bool {
+	if c == nil || c.dryRun || c.empty {
+		return false
+	}
+	if !c.probed {
+		c.probed, c.inReply = true, c.l.allPrimaries(func(conn *wire.Conn) (bool, error) {
+			if write[0] == "SET" { // a node checks the permissions first, then the slot and the syntax
+				v, err := conn.Do(countedSet, write[1], "", "PXAT")
+				return wire.IsReply(v.Err(), "ERR syntax") || wire.IsReply(v.Err(), "MOVED"), err
+			}
+			v, err := conn.Do("COMMAND", "DOCS", replaceCommand)
+			return strings.Contains(v.String(), existedOption) && c.l.ReplacesKeys(), err
+		})
+	}
+	return c.inReply
+}
+
+// send sends a SET or a complete replaceCommand, which it modifies, and counts its key.
+func (c *keyCounter) send(request []string) error {
+	if request[0] == "SET" {
+		request[0] = countedSet
+	} else {
+		request = append(request, existedOption)
+	}
+	slot := -1
+	if c.l.topology.Cluster {
+		slot = slotOf(request[1])
+	}
+	return c.l.submit(sentCommand{args: request, slot: slot, zeros: &c.created})
 }
 
 // beforeWrite counts a key whose write is sent next. A nil counter does nothing.

@@ -6,6 +6,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"strings"
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/dataset"
 )
@@ -121,9 +122,10 @@ func (l *fileList) readFile(f *datasetFile, in io.Reader, format dataset.Options
 		}
 		in = io.NewSectionReader(file, 0, f.path.Size())
 	}
-	notes := 0
+	notes := map[bool]int{} // warnings are counted separately, so that notes cannot hide them
 	format.Note = func(text string) {
-		if notes++; notes <= maxNotes {
+		warning := strings.HasPrefix(text, "warning:")
+		if notes[warning]++; notes[warning] <= maxNotes {
 			l.note(text, l.inFile(f, text))
 		}
 	}

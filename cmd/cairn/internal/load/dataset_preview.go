@@ -10,7 +10,7 @@ import (
 var errPreviewEnd = errors.New("the preview is complete")
 
 // preview measures the part of a file that one pass has read. It is as long as the sample of
-// mapping.Advise, so that it has every column of the advice.
+// mapping.AdviseFrom, so that it has every column of the advice.
 type preview struct{ records, bytes int }
 
 // admit reports whether the next record is still part of the preview.

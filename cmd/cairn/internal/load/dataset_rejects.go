@@ -20,6 +20,7 @@ type rejects struct {
 	size    int64
 	records int64
 	header  string // of the last record
+	mixed   bool   // the records have different headers
 }
 
 // SaveRejects makes the dataset continue after a malformed record, and save it in a file, together
@@ -63,6 +64,21 @@ func (d *Dataset) Rejected() int64 {
 	return d.rejects.records
 }
 
+// explainReload reports why the same command would not load the corrected records properly.
+func (d *Dataset) explainReload() {
+	note := func(applies bool, text string) {
+		if applies {
+			d.left.addRemark("note: load the corrected records "+text, false)
+		}
+	}
+	o := d.options.Format
+	note(len(d.mapper.KeyFields()) == 0, "with another key prefix, because #{#} starts at 1 in each load")
+	note(o.Encoding != "", "without --encoding, because they are saved in UTF-8")
+	note(o.Header > 1, "without --header, because they start in line 1")
+	note(cmp.Or(o.Records, o.Sheet, o.Member) != "", "without --records, --sheet and --member")
+	note(d.rejects.mixed, "from one file for each header, because the inputs have different columns")
+}
+
 // add saves a record, below its header. A nil receiver does nothing.
 func (s *rejects) add(r *dataset.Record) error {
 	if s == nil {
@@ -73,7 +89,7 @@ func (s *rejects) add(r *dataset.Record) error {
 		text += "\n"
 	}
 	if header != s.header {
-		s.header, text = header, header+text
+		s.header, s.mixed, text = header, s.records > 0, header+text
 	}
 	n, err := io.WriteString(s.saved, text)
 	s.size, s.records = s.size+int64(n), s.records+1

@@ -159,8 +159,7 @@ func (f *follower) load(l *Loader, c *sourceCopy) error {
 	}
 	var applyErr error
 	empty := true
-	snapshot := &Snapshot{Name: "the snapshot", File: file, live: true, Left: &LeftOut{Chunks: l.ReplacesKeys(), replay: true, onFail: l.leftOut, onRemark: l.remark}}
-	err = snapshot.Keys(func(args []string) error {
+	err = liveSnapshot(l, file).Keys(func(args []string) error {
 		if empty {
 			if empty, applyErr = false, f.reset(l, c, false); applyErr != nil {
 				return applyErr
@@ -195,6 +194,11 @@ func (f *follower) load(l *Loader, c *sourceCopy) error {
 	}
 	f.attempts = 0
 	return f.stream(a, c, in)
+}
+
+// liveSnapshot reads the RDB file of a full sync, and reports its problems to l.
+func liveSnapshot(l *Loader, file *rdb.File) *Snapshot {
+	return &Snapshot{Name: "the snapshot", File: file, live: true, Left: &LeftOut{Chunks: l.ReplacesKeys(), replay: true, onFail: l.leftOut, onRemark: l.remark}}
 }
 
 func readError(c *sourceCopy, err error) error {

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/remote"
@@ -41,6 +42,8 @@ type sentCommand struct {
 	// replied, if set, receives the final reply and the slot's owner. The lane then does not count
 	// the command.
 	replied func(v wire.Value, node string)
+	// zeros, if set, is incremented if the reply is 0. Unlike replied, it costs no allocation.
+	zeros *atomic.Int64
 	// selected, if set, is closed when this SELECT has succeeded. Nothing is sent until then,
 	// because after a rejection it would overwrite keys of the previous database.
 	selected chan struct{}
@@ -382,6 +385,15 @@ func (n *lane) read(b *batch) error {
 
 // receive reads the reply to c. If acked is set, it was a success and has been discarded.
 func (c *sentCommand) receive() (v wire.Value, acked bool, err error) {
+	if c.zeros != nil {
+		head, err := c.conn.Reader().Peek(len(":0"))
+		if err != nil {
+			return v, false, err
+		}
+		if string(head) == ":0" {
+			c.zeros.Add(1)
+		}
+	}
 	if c.replied == nil {
 		return c.conn.ReceiveAck()
 	}
@@ -391,6 +403,9 @@ func (c *sentCommand) receive() (v wire.Value, acked bool, err error) {
 
 // finish handles the final reply to a command.
 func (n *lane) finish(c *sentCommand, v wire.Value) {
+	if c.zeros != nil && v.Text == "0" {
+		c.zeros.Add(1)
+	}
 	if c.replied != nil {
 		c.replied(v, n.owner(c.slot))
 	} else {

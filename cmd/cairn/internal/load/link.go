@@ -221,12 +221,19 @@ var handshake = [][]string{
 	{"REPLCONF", "version", "10.0.0"},
 }
 
-// subscribe resumes the stream after the last byte received, or receives a new snapshot.
-func (l *link) subscribe(ctx context.Context, c *wire.Conn, copies chan<- *sourceCopy) error {
+func sendHandshake(c *wire.Conn) error {
 	for _, args := range handshake {
 		if _, err := c.Do(args...); err != nil { // error replies do not matter
 			return err
 		}
+	}
+	return nil
+}
+
+// subscribe resumes the stream after the last byte received, or receives a new snapshot.
+func (l *link) subscribe(ctx context.Context, c *wire.Conn, copies chan<- *sourceCopy) error {
+	if err := sendHandshake(c); err != nil {
+		return err
 	}
 	from, received := position{"?", -1}, l.state().received
 	// The stream is replayed in the dialect of its snapshot, so an upgrade needs a new one.

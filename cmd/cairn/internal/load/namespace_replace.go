@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/indexdef"
 	"github.com/cairndb/cairn/engine/rdb"
@@ -17,9 +18,7 @@ import (
 // replaceCheck reads a whole source without writing, to find what its copy would fail on.
 type replaceCheck struct {
 	applier
-	replicated bool
-	allowed    map[string]bool // the commands that the target does not deny
-	failure    error
+	allowed map[string]bool // the commands that the target does not deny
 }
 
 // checkReplace is called before Replace deletes the keys of a namespace. A namespace cannot hold
@@ -34,22 +33,50 @@ func (m *Migration) checkReplace(ctx context.Context, p plan) error {
 	}
 	m.Log("checking the source before the keys of the namespace are deleted")
 	l.Namespace = m.Namespace
-	c := &replaceCheck{applier: applier{l: l}, replicated: p.replicated, allowed: map[string]bool{}}
-	s := &scanner{Migration: m, plan: &p, l: l, started: true, yield: func(args []string) error {
-		c.failure = cmp.Or(c.failure, c.record(args))
-		return c.failure
-	}}
-	err = l.Close(s.read(ctx))
-	switch {
-	case len(s.indexes) > 0:
+	c := &replaceCheck{applier: applier{l: l}, allowed: map[string]bool{}}
+	s := &scanner{Migration: m, plan: &p, l: l, started: true, yield: c.record}
+	if p.replicated { // a user for replication may lack SCAN and DUMP
+		for i := 0; i < len(p.source.Shards) && err == nil; i++ {
+			err = withConn(ctx, m.Source, p.source.Shards[i].Primary, c.readSnapshot)
+		}
+	} else if err = s.read(ctx); len(s.indexes) > 0 {
 		err = fmt.Errorf("%w, but the source has %s", errNamespaceSearch, indexdef.Names(s.indexes))
-	case err == nil:
-		return nil
-	case c.failure == nil && p.replicated && (wire.IsReply(err, "NOPERM") || wire.IsReply(err, "ERR unknown")):
-		m.Log("warning: skipped the check, which needs SCAN and DUMP: %v", err)
-		return nil
 	}
-	return fmt.Errorf("%w; nothing was deleted (to copy the rest, delete the keys of the namespace first)", err)
+	if err = l.Close(err); err != nil {
+		return fmt.Errorf("%w; nothing was deleted (to copy the rest, delete the keys of the namespace first)", err)
+	}
+	return nil
+}
+
+// readSnapshot requests a full sync, and checks its RDB file.
+func (c *replaceCheck) readSnapshot(conn *wire.Conn) error {
+	if err := sendHandshake(conn); err != nil {
+		return err
+	}
+	reply, err := psync(conn, position{"?", -1})
+	if err == nil {
+		_, err = parseFullResync(reply)
+	}
+	if err == nil {
+		err = readFileHeader(conn, new(sourceCopy))
+	}
+	if err != nil {
+		return err
+	}
+	file, err := rdb.OpenFile(linkReader{conn}, MaxArgument)
+	if err != nil {
+		return err
+	}
+	c.applier = applier{l: c.l, live: true}
+	return cmp.Or(liveSnapshot(c.l, file).Keys(c.record), c.failure())
+}
+
+// linkReader reads from a source that may be silent for up to linkTimeout.
+type linkReader struct{ conn *wire.Conn }
+
+func (r linkReader) Read(p []byte) (int, error) {
+	_ = r.conn.SetReadDeadline(time.Now().Add(linkTimeout)) // Read reports a closed connection
+	return r.conn.Reader().Read(p)
 }
 
 func (m *Migration) mayUseNamespace(ctx context.Context, addr string) bool {
@@ -59,22 +86,26 @@ func (m *Migration) mayUseNamespace(ctx context.Context, addr string) bool {
 	}) != nil
 }
 
-func (c *replaceCheck) record(args []string) error {
-	before := c.l.failed.Load()
-	if err := c.check(args); err != nil {
-		return err
+// failure returns an error if anything has been left out so far.
+func (c *replaceCheck) failure() error {
+	if c.l.failed.Load() == 0 {
+		return nil
 	}
-	switch {
-	case c.l.failed.Load() > before:
-		return errors.New(strings.Join(c.l.Samples(), "; "))
+	return errors.New(strings.Join(c.l.Samples(), "; "))
+}
+
+func (c *replaceCheck) record(args []string) error {
+	if args[0] == refetchRecord {
+		args = []string{"JSON.SET", args[1], "$", "null"}
+	}
+	switch err := cmp.Or(ignoreErr(c.check(args), errValueSkipped), c.failure()); {
+	case err != nil:
+		return err
 	case args[0] == "FUNCTION":
 		return c.library(args[len(args)-1])
 	case args[0] == "RESTORE" && c.l.rdbVersion == 0:
 		if module, _ := rdb.ModuleOf(args[3]); module != "" && !isKnownModule(module) {
 			return fmt.Errorf("the key %s has the module type %s, which is not supported", quoted(args[1]), module)
-		}
-		if c.replicated {
-			args = []string{loadValue, args[1], ""}
 		}
 	}
 	return c.permission(args)

@@ -123,7 +123,9 @@ func TestNamespaceOutlivesFailingCopy(t *testing.T) {
 	fails := func(want string) {
 		t.Helper()
 		m := namespaceMigration(t, source, target)
+		run(t, source, "ACL SETUSER default +scan +dump")
 		wantError(t, m.scan(t), want)
+		run(t, source, "ACL SETUSER default -scan -dump")
 		s, err := m.Follow(t.Context())
 		if wantError(t, err, want); err == nil {
 			_ = s.close(nil)

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"hash/maphash"
-	"io"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -63,13 +62,8 @@ type advisor struct {
 
 var errEnough = errors.New("the sample is complete")
 
-// Advise reads the start of a file. If it fails after some records, it returns both the advice for
-// those and the error.
-func Advise(name string, in io.Reader, o dataset.Options) (*Advice, error) {
-	return AdviseFrom(name, o, func(fn func(*dataset.Record) error) error { return dataset.Read(name, in, o, fn) })
-}
-
-// AdviseFrom is like Advise for the records that read yields, which may come from several files.
+// AdviseFrom samples the records that read yields, which may come from several files. If it fails
+// after some records, it returns both the advice for those and the error.
 func AdviseFrom(name string, o dataset.Options, read func(fn func(*dataset.Record) error) error) (*Advice, error) {
 	a := new(advisor)
 	err := read(a.add)

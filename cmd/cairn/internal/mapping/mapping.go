@@ -188,6 +188,9 @@ func (m *Mapper) Notes() []string { return m.notes }
 // Index returns the FT.CREATE command that Prepare has derived, or nil.
 func (m *Mapper) Index() []string { return m.create }
 
+// SkipNumber reserves the number of a malformed record, so that its correction shifts no keys.
+func (m *Mapper) SkipNumber() { m.mapped++ }
+
 // Map returns the HSET, JSON.SET or SET command that stores a record in a new key. If the record
 // cannot be stored, it instead returns a description of such records, in the plural.
 func (m *Mapper) Map(r *dataset.Record) (write []string, skipped string, err error) {

@@ -88,6 +88,13 @@ func (b *Bar) fitting(columns int) (name, speed bool) {
 	return name, columns > speedColumns+len(b.unit)
 }
 
+// Backdate sets the start of an operation that was not displayed at first. Call it before Set.
+func (b *Bar) Backdate(start time.Time) {
+	if b.began = start; b.bar != nil {
+		b.bar.DecoratorAverageAdjust(start)
+	}
+}
+
 // Set updates the number of completed units.
 func (b *Bar) Set(done int64) {
 	b.mu.Lock()

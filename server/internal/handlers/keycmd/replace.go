@@ -86,13 +86,10 @@ func replace(c *command.Ctx) {
 		_, err = types.SetExpiry(c.Txn, k, c.Txn.Now()+keys.StagingTTL.Milliseconds(), types.Always)
 		c.Txn.TruncateEvents(events)
 	}
-	switch {
-	case err != nil || len(options) == 0:
+	if err != nil || len(options) == 0 {
 		c.ReplyOK(err)
-	case deleted:
-		c.Out.Int(1)
-	default:
-		c.Out.Int(0)
+	} else {
+		c.ReplyBool(deleted)
 	}
 }
 

@@ -203,6 +203,14 @@ var stringCommands = []*command.Command{
 		},
 	},
 	{
+		Name: "cairn.set", Arity: -3, Flags: command.Write | command.DenyOOM | command.Quick, Run: setCounted,
+		Group: "server", Since: "0.5.0", Complexity: "O(1)",
+		Categories: []string{"string"},
+		Summary:    "Internal: sets a key to a string, and returns the number of keys that were replaced.",
+		Keys:       []command.KeySpec{{Flags: []string{"OW", "update"}, BeginIndex: 1, Step: 1}},
+		Args:       []arg.Doc{arg.Key("key", 0), arg.String("value"), arg.UnixTime("unix-time-milliseconds").After("PXAT").Opt()},
+	},
+	{
 		Name: "set", Arity: -3, Flags: command.Write | command.DenyOOM, Run: set, Long: setLong, KeyFlags: setKeyFlags,
 		Group: "string", Since: "1.0.0", Complexity: "O(1)",
 		Categories: []string{"string"},

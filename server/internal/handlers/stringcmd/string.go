@@ -1,6 +1,8 @@
 package stringcmd
 
 import (
+	"errors"
+
 	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/engine/types"
@@ -110,6 +112,29 @@ func set(c *command.Ctx) {
 	}
 	if o, ok := parseSetOptions(c, 3, false); ok {
 		setString(c, 1, 2, o)
+	}
+}
+
+// setCounted lets an import count the keys that it replaces. SET with GET would return each old
+// value, and fail for other types.
+func setCounted(c *command.Ctx) {
+	var expireAt int64
+	if len(c.Args) == 5 && c.ArgIs(3, "pxat") {
+		var ok bool
+		unit, _ := expiry.ParseUnit(c, 3)
+		if expireAt, ok = expiry.ParseDeadline(c, 4, unit); !ok {
+			return
+		}
+	} else if len(c.Args) != 3 {
+		c.SyntaxError()
+		return
+	}
+	_, found, err := c.Txn.Get(c.Key(1))
+	if errors.Is(err, engine.ErrCorrupt) { // SET can replace an unreadable value too
+		found, err = true, nil
+	}
+	if c.Succeeded(err) && c.Succeeded(setAndEmit(c, 1, 2, expireAt, expireAt != 0)) {
+		c.ReplyBool(found)
 	}
 }
 
