@@ -93,12 +93,13 @@ type column struct {
 	label    string // the path as a user writes it, such as customer.id
 
 	notation
-	explicit  bool       // the user has chosen the type
-	added     bool       // it is a pointColumn
-	converted bool       // values are converted to typ
-	omitsNaN  bool       // NaN does not keep the column from being numbers
-	rewritten bool       // this column, or one below it, is converted
-	bindings  []*binding // of the indexes that cover all keys
+	explicit  bool         // the user has chosen the type
+	added     bool         // it is a pointColumn
+	converted bool         // values are converted to typ
+	omitsNaN  bool         // NaN does not keep the column from being numbers
+	rewritten bool         // this column, or one below it, is converted
+	bindings  []*binding   // of the indexes that cover all keys
+	bound     *bindingTree // for a member of the root, its part of Mapper.bound
 
 	kinds         kindSet // of the values that are not empty
 	values, empty int64

@@ -50,6 +50,9 @@ func (m *Mapper) prepareIndexes() error {
 	for _, x := range m.indexes {
 		m.bind(x)
 	}
+	for name, c := range m.profile.root.members {
+		c.bound = m.bound.members[name]
+	}
 	if m.kept != nil {
 		return m.checkKept()
 	}
@@ -82,7 +85,7 @@ func (m *Mapper) checkKept() error {
 			continue
 		}
 		switch types, wanted := c.fieldTypes(x), c.definitions(m.as); {
-		case len(types) == 0 && c.kinds.is(dataset.Cell) && m.bound.members[c.name].isReadBy(x): // JSON text
+		case len(types) == 0 && c.kinds.is(dataset.Cell) && c.bound.isReadBy(x): // JSON text
 		case len(types) == 0 && x.hasAll(c.scalarFields()):
 		case len(types) == 0:
 			lacking = append(lacking, c)

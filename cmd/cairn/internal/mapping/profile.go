@@ -28,6 +28,7 @@ type profile struct {
 	points    []*pointColumn
 	fields    []dataset.Field // the result of fieldsOf
 	pending   []*column       // scratch space of add
+	recent    []*column       // the columns of the latest records, by the position of their field
 	hasCells  bool
 	forIndex  bool // collect the evidence that only an index needs
 	overflow  bool // a column exceeds the limits
@@ -89,6 +90,18 @@ func (p *profile) member(parent *column, name string) *column {
 	return c
 }
 
+// columnAt returns the column of a record's field i, or nil. It is called for each field in order.
+// Most records have the same fields as the previous one, which saves a lookup.
+func (p *profile) columnAt(i int, name string) *column {
+	if i == len(p.recent) {
+		p.recent = append(p.recent, nil)
+	}
+	if c := p.recent[i]; c == nil || c.name != name {
+		p.recent[i] = p.root.members[name]
+	}
+	return p.recent[i]
+}
+
 // elements returns the column for the elements of an array, or nil if it would exceed the limits.
 func (p *profile) elements(array *column) *column {
 	if array.elements == nil && len(p.columns) < maxColumns {
@@ -123,8 +136,11 @@ func (p *profile) add(r *dataset.Record) error {
 	}
 	// Columns with an override come first, so that a rejected record is no evidence for the others.
 	p.pending = p.pending[:0]
-	for _, f := range fields {
-		c := p.member(&p.root, f.Name)
+	for i, f := range fields {
+		c := p.columnAt(i, f.Name)
+		if c == nil {
+			c = p.member(&p.root, f.Name)
+		}
 		if len(p.overrides) == 0 || c != nil && c.rewritten {
 			if failed := p.addValue(c, f, r); err == nil {
 				err = failed
@@ -133,7 +149,7 @@ func (p *profile) add(r *dataset.Record) error {
 		}
 		p.pending = append(p.pending, c)
 	}
-	for i := 0; i < len(fields) && err == nil; i++ {
+	for i := 0; i < len(fields) && err == nil && len(p.overrides) > 0; i++ {
 		err = p.addValue(p.pending[i], fields[i], r)
 	}
 	return err

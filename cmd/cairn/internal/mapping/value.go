@@ -85,21 +85,32 @@ func (c *column) applyVector(f dataset.Field) (dataset.Field, error) {
 	return f.ParseJSON()
 }
 
+// convertField converts a record's field i to its type, and adapts it to the indexes. It returns
+// the field's column, or nil if Examine has not seen it.
+func (m *Mapper) convertField(i int, f *dataset.Field) (c *column, err error) {
+	if c = m.profile.columnAt(i, f.Name); c == nil {
+		*f = m.conform(m.bound.members[f.Name], *f)
+		return nil, nil
+	}
+	if c.rewritten {
+		*f, err = c.rewrite(*f)
+	}
+	if c.bound != nil && err == nil {
+		*f = m.conform(c.bound, *f)
+	}
+	return c, err
+}
+
 // hash returns the HSET for a record. Arrays and objects become JSON text, and nulls are omitted.
 func (m *Mapper) hash(key string, fields []dataset.Field) (write []string, err error) {
 	write = append(make([]string, 0, 2+2*len(fields)), "HSET", key)
-	for _, f := range fields {
-		c := m.profile.root.rewrittenChild(f.Name, false)
-		if c != nil {
-			if f, err = c.rewrite(f); err != nil {
-				return nil, err
-			}
-		}
-		if t := m.bound.members[f.Name]; t != nil {
-			f = m.conform(t, f)
+	for i, f := range fields {
+		c, err := m.convertField(i, &f)
+		if err != nil {
+			return nil, err
 		}
 		switch {
-		case c == nil, f.Kind != dataset.Array:
+		case c == nil, !c.rewritten, f.Kind != dataset.Array:
 		case c.typ == typeVector && !c.isIndexedAs(schema.Vector): // another type could misread the bytes
 			v, _ := parseVector(f)
 			f.Text, _ = encodeVector(v, vector.Float32)
@@ -174,15 +185,12 @@ func (c *column) rewriteChild(f dataset.Field, isElement bool) (_ dataset.Field,
 // document returns the JSON text of a record.
 func (m *Mapper) document(fields []dataset.Field) (string, error) {
 	m.buf = append(m.buf[:0], '{')
-	for _, f := range fields {
-		f, stored, err := m.profile.root.rewriteChild(f, false)
+	for i, f := range fields {
+		c, err := m.convertField(i, &f)
 		if err != nil {
 			return "", err
 		}
-		if t := m.bound.members[f.Name]; t != nil {
-			f = m.conform(t, f)
-		}
-		if stored {
+		if c == nil || c.typ != typeSkip {
 			m.buf = appendChild(m.buf, f)
 		}
 	}
