@@ -65,7 +65,7 @@ func (t *Table) writeParquet(ctx context.Context, columns []*column, out io.Writ
 	t.noteColumns("empty text is written as null in %s; --no-empty-as-null keeps it", nulled)
 
 	// Every reader supports Snappy, the PLAIN encoding and the first version of pages.
-	w := parquet.NewWriter(out, append(l.options,
+	w := parquet.NewGenericWriter[any](out, append(l.options,
 		parquet.NewSchema("schema", groupOf(fields)),
 		parquet.Compression(&parquet.Snappy), parquet.DefaultEncoding(&parquet.Plain),
 		parquet.DataPageVersion(1), parquet.DataPageStatistics(false),
@@ -91,7 +91,7 @@ func (t *Table) writeParquet(ctx context.Context, columns []*column, out io.Writ
 
 // shredder divides rows into the values of leaf columns, as in the Dremel paper.
 type shredder struct {
-	writer  *parquet.Writer
+	writer  *parquet.GenericWriter[any]
 	columns [][]parquet.Value
 	size    int // of the current row group, approximately
 }
