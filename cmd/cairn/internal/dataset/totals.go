@@ -32,7 +32,7 @@ func hasOnly(r *Record, at int) bool {
 
 // isPhrase reports whether a row of several columns has only some words, in its first cell.
 func isPhrase(r *Record) bool {
-	return len(r.Fields) > 1 && hasOnly(r, 0) && strings.Contains(strings.TrimSpace(r.Fields[0].Text), " ")
+	return len(r.Fields) > 1 && strings.Contains(strings.TrimSpace(r.Fields[0].Text), " ") && hasOnly(r, 0)
 }
 
 // classify marks a row that has totals. next is nil at the end of the file. A footnote cannot be

@@ -214,7 +214,12 @@ func (r *Rows) Escape(cell string) string {
 }
 
 // IsBlank reports whether a cell or line has only white space.
-func IsBlank(text string) bool { return strings.TrimSpace(text) == "" }
+func IsBlank(text string) bool {
+	if text != "" && text[0] > ' ' && text[0] <= '~' { // the first byte decides for most cells
+		return false
+	}
+	return strings.TrimSpace(text) == ""
+}
 
 // HasText reports whether any cell is not blank.
 func HasText(cells []string) bool {
