@@ -182,7 +182,7 @@ race: test-binary ## run the race detector on the concurrent packages and the pr
 	$(RACE_RUN) $(RACE_PACKAGES) || status=1; \
 	$(GO) build $(RACE_FLAGS) -o '$(RACE_BINARY)' ./cmd/cairn && CAIRN_BINARY='$(RACE_BINARY)' GORACE='$(GORACE) halt_on_error=1' \
 		$(RACE_RUN) '-run=^Test($(RACE_PROGRAM_TESTS)|$(RACE_SIMULATIONS)|CutIsExact|OptimisticLocking)$$' \
-		./cmd/cairn/internal/sim ./cmd/cairn ./server/handlers || status=1; \
+		./cmd/cairn/internal/node/sim ./cmd/cairn ./server/handlers || status=1; \
 	exit $$status
 # The tag selects the Go implementation of zstd, which releases use too.
 RACE_FLAGS = -race -tags=pebblegozstd
@@ -200,7 +200,7 @@ RACE_PACKAGES = ./server ./engine ./replication ./cluster ./tools/bubble \
 	$(addprefix ./engine/,log search search/ann search/index search/segment internal/diskio internal/tables wake) \
 	$(addprefix ./server/,command config node wire) \
 	$(addprefix ./server/internal/,budget clients heal keymigrate pubsub pubsub/relay searchnet) \
-	$(addprefix ./cmd/cairn/,compare internal/console internal/keytool internal/load internal/load/bulk internal/proxy)
+	$(addprefix ./cmd/cairn/,compare internal/console internal/transfer/keytool internal/transfer/load internal/transfer/load/bulk internal/proxy)
 
 race-all: RACE_PACKAGES = $(filter-out ./cmd/cairn,$(call tested,./cmd/... ./server/... ./engine/... ./replication/... ./cluster/...))
 race-all: race ## run the race detector on all packages of the product

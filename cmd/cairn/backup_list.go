@@ -6,8 +6,8 @@ import (
 	"strings"
 	"text/tabwriter"
 
-	"github.com/cairndb/cairn/cmd/cairn/internal/human"
-	"github.com/cairndb/cairn/cmd/cairn/internal/restore"
+	"github.com/cairndb/cairn/cmd/cairn/internal/backup/restore"
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/human"
 	"github.com/cairndb/cairn/replication/backup/repo"
 )
 

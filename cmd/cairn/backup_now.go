@@ -7,8 +7,8 @@ import (
 	"io"
 	"time"
 
-	"github.com/cairndb/cairn/cmd/cairn/internal/human"
-	"github.com/cairndb/cairn/cmd/cairn/internal/namedbackup"
+	"github.com/cairndb/cairn/cmd/cairn/internal/backup/namedbackup"
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/human"
 	"github.com/cairndb/cairn/replication/backup/repo"
 	"github.com/cairndb/cairn/server/wire"
 )

@@ -6,7 +6,7 @@ import (
 	"io"
 	"strings"
 
-	"github.com/cairndb/cairn/cmd/cairn/internal/restore"
+	"github.com/cairndb/cairn/cmd/cairn/internal/backup/restore"
 	"github.com/cairndb/cairn/replication/backup/repo"
 )
 

@@ -6,9 +6,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/cairndb/cairn/cmd/cairn/internal/human"
-	"github.com/cairndb/cairn/cmd/cairn/internal/progress"
-	"github.com/cairndb/cairn/cmd/cairn/internal/restore"
+	"github.com/cairndb/cairn/cmd/cairn/internal/backup/restore"
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/human"
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/progress"
 	"github.com/cairndb/cairn/replication/backup/bucket"
 	"github.com/cairndb/cairn/replication/backup/repo"
 )

@@ -7,8 +7,8 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/cairndb/cairn/cmd/cairn/internal/datadir"
-	"github.com/cairndb/cairn/cmd/cairn/internal/progress"
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/progress"
+	"github.com/cairndb/cairn/cmd/cairn/internal/node/datadir"
 	"github.com/cairndb/cairn/engine"
 	wal "github.com/cairndb/cairn/engine/log"
 	"github.com/cairndb/cairn/engine/search/index"

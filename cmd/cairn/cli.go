@@ -12,8 +12,8 @@ import (
 	"github.com/alecthomas/kong"
 	"golang.org/x/term"
 
-	"github.com/cairndb/cairn/cmd/cairn/internal/client"
-	"github.com/cairndb/cairn/cmd/cairn/internal/replyfmt"
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/client"
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/replyfmt"
 )
 
 type cliCmd struct {

@@ -9,8 +9,8 @@ import (
 
 	"github.com/alecthomas/kong"
 
-	"github.com/cairndb/cairn/cmd/cairn/internal/admin"
-	"github.com/cairndb/cairn/cmd/cairn/internal/progress"
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/progress"
+	"github.com/cairndb/cairn/cmd/cairn/internal/operate/admin"
 	"github.com/cairndb/cairn/server/config"
 )
 

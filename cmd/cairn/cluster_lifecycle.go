@@ -9,8 +9,8 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/cairndb/cairn/cmd/cairn/internal/lifecycle"
-	"github.com/cairndb/cairn/cmd/cairn/internal/progress"
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/progress"
+	"github.com/cairndb/cairn/cmd/cairn/internal/operate/lifecycle"
 )
 
 // lifecycleFlags are the flags of the commands that change a cluster's members or their roles.

@@ -8,8 +8,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/cairndb/cairn/cmd/cairn/internal/admin"
-	"github.com/cairndb/cairn/cmd/cairn/internal/kube"
+	"github.com/cairndb/cairn/cmd/cairn/internal/operate/admin"
+	"github.com/cairndb/cairn/cmd/cairn/internal/operate/kube"
 )
 
 type clusterPreStopCmd struct {

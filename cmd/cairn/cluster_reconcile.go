@@ -6,13 +6,13 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/cairndb/cairn/cmd/cairn/internal/admin"
-	"github.com/cairndb/cairn/cmd/cairn/internal/human"
-	"github.com/cairndb/cairn/cmd/cairn/internal/kube"
-	"github.com/cairndb/cairn/cmd/cairn/internal/lifecycle"
-	"github.com/cairndb/cairn/cmd/cairn/internal/reconciler"
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/human"
+	"github.com/cairndb/cairn/cmd/cairn/internal/operate/admin"
+	"github.com/cairndb/cairn/cmd/cairn/internal/operate/kube"
+	"github.com/cairndb/cairn/cmd/cairn/internal/operate/lifecycle"
+	"github.com/cairndb/cairn/cmd/cairn/internal/operate/reconciler"
+	"github.com/cairndb/cairn/cmd/cairn/internal/operate/statusmetrics"
 	"github.com/cairndb/cairn/cmd/cairn/internal/remote"
-	"github.com/cairndb/cairn/cmd/cairn/internal/statusmetrics"
 )
 
 type clusterReconcileCmd struct {

@@ -3,7 +3,7 @@ package main
 import (
 	"fmt"
 
-	"github.com/cairndb/cairn/cmd/cairn/internal/admin"
+	"github.com/cairndb/cairn/cmd/cairn/internal/operate/admin"
 )
 
 type clusterRecoverCmd struct {

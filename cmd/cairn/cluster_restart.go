@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/cairndb/cairn/cmd/cairn/internal/lifecycle"
-	"github.com/cairndb/cairn/cmd/cairn/internal/progress"
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/progress"
+	"github.com/cairndb/cairn/cmd/cairn/internal/operate/lifecycle"
 )
 
 type clusterRestartCmd struct {

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/cairndb/cairn/cmd/cairn/internal/restore"
-	"github.com/cairndb/cairn/cmd/cairn/internal/shell"
+	"github.com/cairndb/cairn/cmd/cairn/internal/backup/restore"
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/shell"
 	"github.com/cairndb/cairn/replication/backup"
 )
 

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/cairndb/cairn/cmd/cairn/internal/admin"
-	"github.com/cairndb/cairn/cmd/cairn/internal/progress"
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/progress"
+	"github.com/cairndb/cairn/cmd/cairn/internal/operate/admin"
 	"github.com/cairndb/cairn/server/config"
 )
 

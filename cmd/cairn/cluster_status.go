@@ -17,9 +17,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 	"golang.org/x/term"
 
-	"github.com/cairndb/cairn/cmd/cairn/internal/admin"
+	"github.com/cairndb/cairn/cmd/cairn/internal/operate/admin"
+	"github.com/cairndb/cairn/cmd/cairn/internal/operate/statusmetrics"
 	"github.com/cairndb/cairn/cmd/cairn/internal/remote"
-	"github.com/cairndb/cairn/cmd/cairn/internal/statusmetrics"
 	"github.com/cairndb/cairn/engine/wake"
 )
 

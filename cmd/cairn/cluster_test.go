@@ -13,7 +13,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/cairndb/cairn/cmd/cairn/internal/demo"
+	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/demo"
 	"github.com/cairndb/cairn/tools/poll"
 	"github.com/cairndb/cairn/tools/soak"
 	"github.com/cairndb/cairn/tools/testnode"

@@ -13,10 +13,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/cairndb/cairn/cmd/cairn/internal/devcluster"
-	"github.com/cairndb/cairn/cmd/cairn/internal/human"
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/human"
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/shell"
+	"github.com/cairndb/cairn/cmd/cairn/internal/operate/devcluster"
 	"github.com/cairndb/cairn/cmd/cairn/internal/proxy"
-	"github.com/cairndb/cairn/cmd/cairn/internal/shell"
 )
 
 type clusterUpCmd struct {

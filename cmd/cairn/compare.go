@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/cairndb/cairn/cmd/cairn/compare"
-	"github.com/cairndb/cairn/cmd/cairn/internal/progress"
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/progress"
 	"github.com/cairndb/cairn/cmd/cairn/internal/remote"
 	"github.com/cairndb/cairn/server/wire"
 )

@@ -12,12 +12,12 @@ import (
 	"sync"
 	"syscall"
 
-	"github.com/cairndb/cairn/cmd/cairn/internal/export"
-	"github.com/cairndb/cairn/cmd/cairn/internal/export/record"
-	"github.com/cairndb/cairn/cmd/cairn/internal/human"
-	"github.com/cairndb/cairn/cmd/cairn/internal/indexdef"
-	"github.com/cairndb/cairn/cmd/cairn/internal/progress"
-	"github.com/cairndb/cairn/cmd/cairn/internal/textfile"
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/human"
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/progress"
+	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/export"
+	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/export/record"
+	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/indexdef"
+	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/textfile"
 	"github.com/cairndb/cairn/replication/backup/repo"
 )
 

@@ -10,8 +10,8 @@ import (
 
 	"golang.org/x/term"
 
-	"github.com/cairndb/cairn/cmd/cairn/internal/export/record"
-	"github.com/cairndb/cairn/cmd/cairn/internal/export/table"
+	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/export/record"
+	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/export/table"
 )
 
 // tableFlags are the flags of an export with a column for each field.

@@ -5,7 +5,7 @@ import (
 
 	"github.com/alecthomas/kong"
 
-	"github.com/cairndb/cairn/cmd/cairn/internal/guide"
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/guide"
 	"github.com/cairndb/cairn/server/config"
 )
 

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/cairndb/cairn/cmd/cairn/internal/export/record"
-	"github.com/cairndb/cairn/cmd/cairn/internal/human"
-	"github.com/cairndb/cairn/cmd/cairn/internal/keytool"
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/human"
+	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/export/record"
+	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/keytool"
 )
 
 type keysDeleteCmd struct {

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/cairndb/cairn/cmd/cairn/internal/keyhistory"
-	"github.com/cairndb/cairn/cmd/cairn/internal/timespec"
+	"github.com/cairndb/cairn/cmd/cairn/internal/backup/keyhistory"
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/timespec"
 	"github.com/cairndb/cairn/replication/backup/repo"
 )
 

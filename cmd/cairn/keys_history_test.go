@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cairndb/cairn/cmd/cairn/internal/keyhistory"
-	"github.com/cairndb/cairn/cmd/cairn/internal/restore"
-	"github.com/cairndb/cairn/cmd/cairn/internal/shell"
+	"github.com/cairndb/cairn/cmd/cairn/internal/backup/keyhistory"
+	"github.com/cairndb/cairn/cmd/cairn/internal/backup/restore"
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/shell"
 	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/replication/backup/repo"
 	"github.com/cairndb/cairn/tools/poll"

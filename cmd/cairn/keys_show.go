@@ -8,9 +8,9 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/cairndb/cairn/cmd/cairn/internal/export"
-	"github.com/cairndb/cairn/cmd/cairn/internal/export/record"
-	"github.com/cairndb/cairn/cmd/cairn/internal/keyhistory"
+	"github.com/cairndb/cairn/cmd/cairn/internal/backup/keyhistory"
+	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/export"
+	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/export/record"
 	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/replication/backup/repo"
 )

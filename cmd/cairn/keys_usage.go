@@ -6,8 +6,8 @@ import (
 	"io"
 	"time"
 
-	"github.com/cairndb/cairn/cmd/cairn/internal/keytool"
-	"github.com/cairndb/cairn/cmd/cairn/internal/progress"
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/progress"
+	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/keytool"
 )
 
 // keyScanFlags are the arguments of a command that scans the keys of a node or cluster.

@@ -14,13 +14,13 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"github.com/cairndb/cairn/cmd/cairn/internal/dataset"
-	"github.com/cairndb/cairn/cmd/cairn/internal/human"
-	"github.com/cairndb/cairn/cmd/cairn/internal/load"
-	"github.com/cairndb/cairn/cmd/cairn/internal/mapping"
-	"github.com/cairndb/cairn/cmd/cairn/internal/progress"
-	"github.com/cairndb/cairn/cmd/cairn/internal/shell"
-	"github.com/cairndb/cairn/cmd/cairn/internal/textfile"
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/human"
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/progress"
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/shell"
+	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/dataset"
+	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/load"
+	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/mapping"
+	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/textfile"
 	"github.com/cairndb/cairn/server/wire"
 )
 

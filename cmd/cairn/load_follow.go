@@ -10,8 +10,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/cairndb/cairn/cmd/cairn/internal/load"
-	"github.com/cairndb/cairn/cmd/cairn/internal/progress"
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/progress"
+	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/load"
 	"github.com/cairndb/cairn/server/wire"
 )
 

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/cairndb/cairn/cmd/cairn/internal/mapping"
+	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/mapping"
 	"github.com/cairndb/cairn/tools/testnode"
 )
 

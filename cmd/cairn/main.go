@@ -18,7 +18,7 @@ import (
 
 	"github.com/alecthomas/kong"
 
-	"github.com/cairndb/cairn/cmd/cairn/internal/timespec"
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/timespec"
 )
 
 // Exit codes, as documented in --help.

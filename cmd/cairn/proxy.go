@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/cairndb/cairn/cluster/certs"
+	"github.com/cairndb/cairn/cmd/cairn/internal/node/tuning"
 	"github.com/cairndb/cairn/cmd/cairn/internal/proxy"
 	"github.com/cairndb/cairn/cmd/cairn/internal/remote"
-	"github.com/cairndb/cairn/cmd/cairn/internal/tuning"
 )
 
 type proxyCmd struct {

@@ -8,7 +8,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/cairndb/cairn/cmd/cairn/internal/datadir"
+	"github.com/cairndb/cairn/cmd/cairn/internal/node/datadir"
 	"github.com/cairndb/cairn/engine"
 	wal "github.com/cairndb/cairn/engine/log"
 )

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/cairndb/cairn/cluster/slotmap"
-	"github.com/cairndb/cairn/cmd/cairn/internal/restore"
-	"github.com/cairndb/cairn/cmd/cairn/internal/shell"
-	"github.com/cairndb/cairn/cmd/cairn/internal/timespec"
+	"github.com/cairndb/cairn/cmd/cairn/internal/backup/restore"
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/shell"
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/timespec"
 	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/engine/rdb"
 	"github.com/cairndb/cairn/replication/backup"

@@ -9,7 +9,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/cairndb/cairn/cmd/cairn/internal/datadir"
+	"github.com/cairndb/cairn/cmd/cairn/internal/node/datadir"
 	"github.com/cairndb/cairn/replication/backup"
 	"github.com/cairndb/cairn/server/wire"
 	"github.com/cairndb/cairn/tools/testnode"

@@ -8,8 +8,8 @@ import (
 	"os"
 	"strings"
 
-	"github.com/cairndb/cairn/cmd/cairn/internal/daemon"
-	"github.com/cairndb/cairn/cmd/cairn/internal/service"
+	"github.com/cairndb/cairn/cmd/cairn/internal/node/daemon"
+	"github.com/cairndb/cairn/cmd/cairn/internal/node/service"
 	"github.com/cairndb/cairn/server/config"
 )
 

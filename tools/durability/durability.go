@@ -10,7 +10,7 @@
 // writes, and a Scrubber that the members of a shard never differ.
 //
 // The machines are behind the Testbed interface, which both the simulation
-// (cmd/cairn/internal/sim) and real processes (tools/torture) implement.
+// (cmd/cairn/internal/node/sim) and real processes (tools/torture) implement.
 package durability
 
 import (

@@ -1,6 +1,6 @@
 // Package lincheck runs a concurrent workload against a cluster and checks that the history of
 // every key is linearizable. It reaches the nodes only through client connections, so it serves
-// both real processes (tools/torture) and the simulation (cmd/cairn/internal/sim).
+// both real processes (tools/torture) and the simulation (cmd/cairn/internal/node/sim).
 //
 // A Workload is a set of Objects, each of which is a key, or a group of keys, of one data type.
 // Workers apply random operations to them through cluster-aware Clients, and record the calls and

@@ -77,7 +77,7 @@ var (
 
 // safetyTest matches the tests of durability and concurrency, by their package or their name.
 var safetyTest = regexp.MustCompile(
-	`^(engine/log|cmd/cairn/internal/sim|tools/(crash|difftest|migration|torture))\.` +
+	`^(engine/log|cmd/cairn/internal/node/sim|tools/(crash|difftest|migration|torture))\.` +
 		`|\.Test\w*(Atomic|Backup|Concurren|Consist|Crash|Durab|Exact|Failover|Interrupt|Kill|Lock` +
 		`|Los[est]|Move|Power|Recover|Reopen|Restart|Restore|Resum|Surviv|Transaction|While)`)
 

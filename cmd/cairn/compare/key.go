@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/cairndb/cairn/cmd/cairn/internal/datatype"
+	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/datatype"
 	"github.com/cairndb/cairn/server/wire"
 )
 

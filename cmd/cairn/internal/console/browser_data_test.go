@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/cairndb/cairn/cmd/cairn/internal/human"
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/human"
 	"github.com/cairndb/cairn/tools/browser"
 	"github.com/cairndb/cairn/tools/poll"
 )

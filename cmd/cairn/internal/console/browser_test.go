@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/cairndb/cairn/cmd/cairn/internal/human"
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/human"
 	"github.com/cairndb/cairn/server/wire"
 	"github.com/cairndb/cairn/tools/browser"
 	"github.com/cairndb/cairn/tools/poll"

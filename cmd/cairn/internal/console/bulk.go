@@ -9,10 +9,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/cairndb/cairn/cmd/cairn/internal/export"
-	"github.com/cairndb/cairn/cmd/cairn/internal/export/record"
-	"github.com/cairndb/cairn/cmd/cairn/internal/human"
-	"github.com/cairndb/cairn/cmd/cairn/internal/keytool"
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/human"
+	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/export"
+	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/export/record"
+	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/keytool"
 )
 
 // describeMatches returns the part of a plan that lists the keys which match a pattern. none is

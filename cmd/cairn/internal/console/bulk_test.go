@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cairndb/cairn/cmd/cairn/internal/admin"
-	"github.com/cairndb/cairn/cmd/cairn/internal/keyhistory"
-	"github.com/cairndb/cairn/cmd/cairn/internal/namedbackup"
+	"github.com/cairndb/cairn/cmd/cairn/internal/backup/keyhistory"
+	"github.com/cairndb/cairn/cmd/cairn/internal/backup/namedbackup"
+	"github.com/cairndb/cairn/cmd/cairn/internal/operate/admin"
 	"github.com/cairndb/cairn/tools/poll"
 	"github.com/cairndb/cairn/tools/testnode"
 )

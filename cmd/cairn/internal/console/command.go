@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/cairndb/cairn/cmd/cairn/internal/replyfmt"
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/replyfmt"
 	"github.com/cairndb/cairn/server/resp"
 	"github.com/cairndb/cairn/server/wire"
 )

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cairndb/cairn/cmd/cairn/internal/datatype"
+	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/datatype"
 	"github.com/cairndb/cairn/engine/types"
 	_ "github.com/cairndb/cairn/server/handlers" // registers the data types of the binary
 	"github.com/cairndb/cairn/tools/poll"

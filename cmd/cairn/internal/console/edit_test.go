@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/cairndb/cairn/cmd/cairn/internal/human"
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/human"
 	"github.com/cairndb/cairn/server/wire"
 	"github.com/cairndb/cairn/tools/faultproxy"
 	"github.com/cairndb/cairn/tools/testnode"

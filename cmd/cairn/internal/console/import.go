@@ -10,11 +10,11 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"github.com/cairndb/cairn/cmd/cairn/internal/dataset"
-	"github.com/cairndb/cairn/cmd/cairn/internal/human"
-	"github.com/cairndb/cairn/cmd/cairn/internal/load"
-	"github.com/cairndb/cairn/cmd/cairn/internal/mapping"
-	"github.com/cairndb/cairn/cmd/cairn/internal/textfile"
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/human"
+	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/dataset"
+	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/load"
+	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/mapping"
+	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/textfile"
 )
 
 // An import is "cairn load --key" on an uploaded file. The file reaches the loader only through

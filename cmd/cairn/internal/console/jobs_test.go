@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cairndb/cairn/cmd/cairn/internal/namedbackup"
+	"github.com/cairndb/cairn/cmd/cairn/internal/backup/namedbackup"
 	"github.com/cairndb/cairn/tools/faultproxy"
 	"github.com/cairndb/cairn/tools/poll"
 	"github.com/cairndb/cairn/tools/soak"

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/cairndb/cairn/cmd/cairn/internal/admin"
+	"github.com/cairndb/cairn/cmd/cairn/internal/operate/admin"
 )
 
 const scrubPlan = `Every node verifies its files, at up to scrub-max-bandwidth.

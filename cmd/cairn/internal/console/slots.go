@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/cairndb/cairn/cmd/cairn/internal/admin"
+	"github.com/cairndb/cairn/cmd/cairn/internal/operate/admin"
 	"github.com/cairndb/cairn/engine/keys"
 )
 

@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/cairndb/cairn/cmd/cairn/internal/human"
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/human"
 )
 
 // Keys and values are arbitrary bytes. The page shows them as command arguments, quoted and escaped

@@ -9,8 +9,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/cairndb/cairn/cmd/cairn/internal/dataset"
-	"github.com/cairndb/cairn/cmd/cairn/internal/human"
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/human"
+	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/dataset"
 )
 
 // An import reads its file several times, and Parquet needs random access, so an upload is streamed

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cairndb/cairn/cmd/cairn/internal/admin"
-	"github.com/cairndb/cairn/cmd/cairn/internal/human"
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/human"
+	"github.com/cairndb/cairn/cmd/cairn/internal/operate/admin"
 	"github.com/cairndb/cairn/tools/testnode"
 )
 

@@ -1,0 +1,197 @@
+package dataset
+
+import (
+	"bufio"
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/textfile"
+)
+
+// csvReader converts the rows of a text to records.
+type csvReader struct {
+	table
+	rows    textfile.Rows
+	charset *textfile.Charset
+
+	line      int // on which the current row starts
+	rawHeader string
+
+	// sawExact is set once a row was as wide as the header. A further, empty cell is then a sign of
+	// shifted columns, rather than of a program that ends each row with a separator.
+	sawExact bool
+	sawShort bool
+	// mayBeEscaped is set until the user has chosen a convention for backslashes, or has been warned.
+	mayBeEscaped bool
+}
+
+func readCSV(in *bufio.Reader, l layout, charset *textfile.Charset, o Options, fn func(*Record) error) error {
+	t := &csvReader{
+		table:   table{notes: newNotes(o.Note), plain: o.Quoting == textfile.PostgresText},
+		charset: charset,
+		rows: textfile.Rows{
+			Lines: &textfile.Lines{In: in, Limit: MaxRecord}, Separator: l.separator, Padded: l.padded,
+			Quoting: o.Quoting, Null: o.Null, KeepText: o.Reject != nil,
+		},
+		mayBeEscaped: o.Quoting != textfile.PostgresText,
+	}
+	if l.separator == '\t' { // most writers of TSV do not escape quotes
+		t.rows.Quoting = cmp.Or(o.Quoting, textfile.LenientQuotes)
+	}
+	if err := t.readHeader(l); err != nil {
+		return t.fail(err)
+	}
+	return t.each(t.read, fn)
+}
+
+func (t *csvReader) position() Position { return Position{"line", t.line} }
+
+func (t *csvReader) fail(err error) error { return fmt.Errorf("%s: %w", t.position(), err) }
+
+// nextRow returns the next row that is not empty, in UTF-8, or else the cause why that row is
+// malformed. Reading cannot continue after err.
+func (t *csvReader) nextRow() (cells []string, malformed, err error) {
+	for err == nil && !t.isRow(cells) {
+		t.line = t.rows.Lines.Number + 1
+		cells, err = t.rows.Next()
+	}
+	if _, ok := errors.AsType[textfile.QuoteError](err); ok {
+		if t.rows.KeepText {
+			t.rows.Resync()
+		}
+		return nil, fmt.Errorf("%w (--quote none, --quote backslash and --quote postgres read other conventions)", err), nil
+	}
+	for i := range cells {
+		if cells[i], malformed = t.charset.Decode(cells[i], t.line); malformed != nil {
+			return nil, malformed, nil
+		}
+	}
+	return cells, nil, err
+}
+
+// isRow reports whether a line is more than spacing. COPY also writes rows of empty strings.
+func (t *csvReader) isRow(cells []string) bool {
+	return textfile.HasText(cells) || t.plain && (len(cells) > 1 || len(cells) == 1 && len(t.names) <= 1)
+}
+
+func (t *csvReader) readHeader(l layout) error {
+	switch {
+	case l.header == NoHeader && l.declared:
+		return t.rows.Lines.SkipTitle(2, t.add)
+	case l.header == NoHeader:
+		return nil
+	}
+	if err := t.rows.Lines.SkipTitle(l.header, t.add); err != nil {
+		return err
+	}
+	cells, malformed, err := t.nextRow()
+	t.setHeader(cells)
+	t.rawHeader = t.rows.Text()
+	return cmp.Or(err, malformed)
+}
+
+func (t *csvReader) read(r *Record) error {
+	cells, malformed, err := t.nextRow()
+	for t.skipsHeader(cells, t.position()) {
+		cells, malformed, err = t.nextRow()
+	}
+	if err == nil {
+		err = t.checkOrder(cells)
+	}
+	if err != nil {
+		return t.fail(err)
+	}
+	*r = Record{
+		Fields: r.Fields[:0], Position: t.position(), Table: true, Regional: t.rows.Separator == ';',
+		malformed: malformed, csv: t, raw: t.rows.Text(),
+	}
+	if malformed != nil {
+		return nil
+	}
+	if t.names == nil {
+		t.setHeader(t.columnNames(len(cells)))
+	}
+	t.checkLineBreaks(cells)
+	t.checkEscapes(cells)
+	if r.malformed = t.checkWidth(r, cells); r.malformed == nil {
+		t.setFields(r, cells)
+	}
+	return nil
+}
+
+func (t *csvReader) setFields(r *Record, cells []string) {
+	nulls := t.rows.Nulls
+	for i, name := range t.names {
+		f := Field{Name: name, Kind: Cell}
+		if len(nulls) > 0 && nulls[0] == i {
+			f.Kind, nulls = Null, nulls[1:]
+		} else if i < len(cells) {
+			f.Text = cells[i]
+		}
+		if t.header[i] != "" || !f.IsEmpty() {
+			r.Fields = append(r.Fields, f)
+		}
+	}
+}
+
+// checkWidth accepts a row without its last cells, which some programs omit if they are empty. A
+// stray line break or quote leaves such rows too, so they are rejected if they can be saved.
+func (t *csvReader) checkWidth(r *Record, cells []string) error {
+	switch n := len(cells); {
+	case t.plain && n != len(t.names):
+		return fmt.Errorf("the row has %d cells, but the table has %d columns", n, len(t.names))
+	case t.plain && !t.rows.Terminated():
+		t.addf("warning: line %d has no line end, which COPY always writes; the file may be truncated", t.line)
+	case n > len(t.names) && textfile.HasText(cells[t.named:]), n > len(t.names) && t.sawExact:
+		return fmt.Errorf("the row has %d cells, but the header has %d: put quotes around a cell that contains %q, or pass --header",
+			n, len(t.names), t.rows.Separator)
+	case n >= t.named:
+		t.sawExact = t.sawExact || n == len(t.names)
+		t.checkUnnamed(cells, r.Position)
+	case n == 1:
+		r.NotData = "lines without a separator"
+	case !t.rows.Terminated() && !t.sawShort:
+		return fmt.Errorf("the file is truncated: the last row has %d of %d cells", n, t.named)
+	case t.rows.KeepText:
+		return fmt.Errorf("the row has %d of %d cells: without --rejects, its last columns are read as empty", n, t.named)
+	case !t.sawShort:
+		t.sawShort = true
+		t.addf("warning: line %d has %d of %d cells; the last columns of such rows are read as empty", t.line, n, t.named)
+	}
+	return nil
+}
+
+// checkEscapes points out the signs of PostgreSQL's text format. They do not select that format,
+// because other files have them too, and decoding would corrupt a path such as C:\new.
+func (t *csvReader) checkEscapes(cells []string) {
+	const fix = "if the file is in the text format of PostgreSQL's COPY, pass --quote postgres"
+	if !t.rows.Backslash || !t.mayBeEscaped {
+		return
+	}
+	switch {
+	case t.rows.Null == "" && slices.Contains(cells, textfile.PostgresNull):
+		t.mayBeEscaped = false
+		t.addf(`warning: line %d has \N, which is read as text; %s, or else --null '\N' to read it as null`, t.line, fix)
+	case t.rows.Quoting == textfile.LenientQuotes && slices.ContainsFunc(cells, textfile.LooksEscaped) && t.first("escapes"):
+		t.addf("warning: line %d has backslashes, which are read as text; %s", t.line, fix)
+	}
+}
+
+// checkLineBreaks detects two stray quotes that have joined rows: the result has as many separators
+// as its lines would have as rows.
+func (t *csvReader) checkLineBreaks(cells []string) {
+	breaks := t.rows.Lines.Number - t.line
+	if breaks == 0 || t.named < 2 || t.plain || t.rows.Quoting == textfile.DoubledQuotes {
+		return
+	}
+	separator := string(t.rows.Separator)
+	for line := range strings.Lines(strings.Join(cells, separator)) {
+		if strings.Count(line, separator) != len(t.names)-1 {
+			return
+		}
+	}
+	t.addf("warning: quotes join lines %d to %d into one row; if they are separate rows, pass --quote none", t.line, t.line+breaks)
+}

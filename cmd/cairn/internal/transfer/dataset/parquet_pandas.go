@@ -1,0 +1,57 @@
+package dataset
+
+import (
+	"math/big"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/tidwall/gjson"
+
+	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/textfile"
+)
+
+// rangeIndex is an index of evenly spaced integers, which pandas keeps only in the footer. It
+// writes all other indexes as columns.
+type rangeIndex struct {
+	name        string
+	start, step int64
+}
+
+// field returns the value for a row, counted from 1.
+func (x *rangeIndex) field(row int) Field {
+	return Field{Name: x.name, Kind: Number, Text: strconv.FormatInt(x.start+int64(row-1)*x.step, 10)}
+}
+
+// rangeIndex returns nil unless the file has such an index with a name.
+func (f *parquetFooter) rangeIndex(root *schemaNode, notes *notes) *rangeIndex {
+	at := slices.IndexFunc(f.Metadata, func(m keyValue) bool { return m.Key == "pandas" })
+	if at < 0 {
+		return nil
+	}
+	index := gjson.Get(f.Metadata[at].Value, "index_columns.0")
+	x := &rangeIndex{strings.ToValidUTF8(index.Get("name").String(), "?"), index.Get("start").Int(), index.Get("step").Int()}
+	switch {
+	case index.Get("kind").Str != "range", f.NumRows == 0, x.name == "" && x.start == 0 && x.step == 1:
+	case x.name == "":
+		notes.addf("note: the unnamed pandas index from %d is not loaded; to_parquet(index=True) writes it as a column", x.start)
+	case slices.ContainsFunc(root.children, func(n *schemaNode) bool { return strings.EqualFold(n.name, x.name) }):
+		notes.addf("note: the pandas index %s is not loaded, because a column has the same name", textfile.Quote(x.name))
+	case !x.hasLength(index.Get("stop").Int(), f.NumRows): // each part of a table has the metadata of all
+		notes.addf("warning: the pandas index %s is not loaded, because it does not match the file's rows; to_parquet(index=True) writes it as a column",
+			textfile.Quote(x.name))
+	default:
+		return x
+	}
+	return nil
+}
+
+// hasLength reports whether the range has n values before stop.
+func (x *rangeIndex) hasLength(stop, n int64) bool {
+	step := big.NewInt(x.step)
+	isInside := func(i int64) bool {
+		value := big.NewInt(i)
+		return big.NewInt(stop).Cmp(value.Add(value.Mul(value, step), big.NewInt(x.start))) == step.Sign()
+	}
+	return isInside(n-1) && !isInside(n)
+}

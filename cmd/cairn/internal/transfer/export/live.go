@@ -1,0 +1,242 @@
+package export
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/cairndb/cairn/cmd/cairn/internal/remote"
+	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/datatype"
+	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/export/record"
+	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/indexdef"
+	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/keytool"
+	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/textfile"
+	"github.com/cairndb/cairn/engine/keys"
+	"github.com/cairndb/cairn/engine/rdb"
+	"github.com/cairndb/cairn/engine/types"
+	"github.com/cairndb/cairn/replication/throttle"
+	"github.com/cairndb/cairn/server/wire"
+)
+
+const (
+	// maxDumpSize is the size of the largest value that is read atomically, with one DUMP.
+	maxDumpSize = 8 << 20
+	// valueRate limits the bytes per second that a throttled export reads outside of the scan.
+	valueRate = 64 << 20
+)
+
+// Live exports the matching keys of a running node or cluster. The result is not a snapshot: each
+// key that exists throughout the export appears once, with the value that it had at some time
+// during the export.
+func Live(ctx context.Context, e wire.Endpoint, o Options, out io.Writer) (Result, error) {
+	client, err := keytool.Open(ctx, e)
+	if err != nil {
+		return Result{}, err
+	}
+	defer client.Close()
+	client.Logf = o.Logf
+	if err := remote.With(ctx, e.Dial, e.Addr, func(conn *wire.Conn) error { return checkSynced(conn, e.Addr) }); err != nil {
+		return Result{}, err
+	}
+	return run(ctx, o, out, func(s *sink) error { return s.scan(ctx, e, client) })
+}
+
+func (s *sink) scan(ctx context.Context, e wire.Endpoint, client *keytool.Client) (err error) {
+	// Requested databases are not filtered, so that a missing or forbidden one is an error.
+	dbs := slices.Compact(slices.Sorted(slices.Values(s.Databases)))
+	if len(dbs) == 0 {
+		if dbs, s.result.DeniedDatabases, err = client.Databases(ctx); err != nil {
+			return err
+		}
+	}
+	// Without Options.Definitions, the indexes only supply a note and the types of columns, so a
+	// failure to read them must not fail the export.
+	if err := remote.With(ctx, e.Dial, e.Addr, s.readIndexes); err != nil && s.Definitions {
+		return fmt.Errorf("reading the search indexes: %w", err)
+	}
+	r := newLiveReader(client, s.Format, s.Rate >= 0, s.emit)
+	for _, db := range dbs {
+		selection := keytool.Selection{DB: db, Match: s.Match, Rate: max(cmp.Or(s.Rate, keytool.DefaultRate), 0)}
+		if s.Scanned != nil {
+			selection.Progress = func(done, total int64) { s.Scanned(db, done, total) }
+		}
+		denied, err := client.Scan(ctx, keytool.ScanOptions{Selection: selection, Payloads: true}, func(b keytool.Batch) error {
+			for _, k := range b.Keys {
+				if keys.IsStaging(k.Name) || s.skips(k.Name, k.Type) {
+					continue
+				}
+				if err := r.key(ctx, db, k); err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+		s.result.Denied += denied
+		if s.result.Changed = r.changed; err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkSynced rejects a standalone replica that has yet to receive its primary's data. Its export
+// would succeed, and replace the previous one with an empty file.
+func checkSynced(conn *wire.Conn, addr string) error {
+	info, err := conn.Info("default")
+	if wire.IsReply(err, "") { // the user may not run INFO
+		return nil
+	}
+	if err != nil || info["cluster_enabled"] == "1" || info["master_link_status"] != "down" {
+		return err
+	}
+	if used, err := conn.Databases(); err != nil || len(used) > 0 {
+		return err
+	}
+	return fmt.Errorf("%s is a replica that has not synchronized with its primary: wait for that, or use the primary", addr)
+}
+
+// readIndexes adds the indexes that the user can see.
+func (s *sink) readIndexes(conn *wire.Conn) error {
+	all, err := indexdef.List(conn)
+	all = slices.DeleteFunc(all, func(d indexdef.Definition) bool { return !s.hasDatabase(d.DB) })
+	defer s.addIndexes(all) // with as much of each definition as could be read
+	if err != nil || !s.Definitions && s.table == nil {
+		return err
+	}
+	listsAliases, err := indexdef.FetchAll(conn, all)
+	if err != nil {
+		return err
+	}
+	for i := range all {
+		if d := &all[i]; d.Err != nil {
+			return fmt.Errorf("%s: %w", d, d.Err)
+		}
+	}
+	if !listsAliases {
+		return errors.New("the server rejects FT.ALIASLIST")
+	}
+	return nil
+}
+
+// LiveKey is like Key for a running node or cluster.
+func LiveKey(ctx context.Context, e wire.Endpoint, db int, name string, emit func(*record.Record) error) (found bool, err error) {
+	client, err := keytool.Open(ctx, e)
+	if err != nil {
+		return false, err
+	}
+	defer client.Close()
+	r := newLiveReader(client, record.JSONL, false, func(r *record.Record) error {
+		found = true
+		return emit(r)
+	})
+	v := &liveValue{liveReader: r, db: db, key: name}
+	var replies [3]wire.Value
+	for i, args := range [][]string{{"TYPE", name}, {"PEXPIRETIME", name}, {"MEMORY", "USAGE", name}} {
+		if replies[i], err = v.do(ctx, args...); err != nil {
+			return false, err
+		}
+	}
+	if replies[0].Text == "none" {
+		return false, nil
+	}
+	err = r.key(ctx, db, keytool.Key{Name: name, Type: replies[0].Text, ExpireAt: max(replies[1].Int(), 0), Bytes: replies[2].Int()})
+	return found, err
+}
+
+// liveReader converts the keys of running nodes to records.
+type liveReader struct {
+	client      *keytool.Client
+	throttle    *throttle.Throttle
+	partSize    int
+	maxDumpSize int64
+	emit        func(*record.Record) error
+	changed     []record.Name
+}
+
+func newLiveReader(client *keytool.Client, format record.Format, throttled bool, emit func(*record.Record) error) *liveReader {
+	rate := int64(0)
+	if throttled {
+		rate = valueRate
+	}
+	return &liveReader{
+		client: client, throttle: throttle.New(func() int64 { return rate }),
+		partSize: format.PartSize(), maxDumpSize: maxDumpSize, emit: emit,
+	}
+}
+
+// key emits the records of a key, or nothing if it has been deleted since the scan.
+func (r *liveReader) key(ctx context.Context, db int, k keytool.Key) (err error) {
+	head := record.Record{DB: db, Key: k.Name, Type: k.Type, ExpireAt: k.ExpireAt}
+	if k.Payload != "" {
+		err = r.payload(head, k.Payload)
+	} else {
+		err = r.fetch(ctx, head, k.Bytes)
+	}
+	if err != nil {
+		return fmt.Errorf("key %s: %w", textfile.Quote(k.Name), err)
+	}
+	return nil
+}
+
+// fetch reads a value that the scan did not return. size is its stored size.
+func (r *liveReader) fetch(ctx context.Context, head record.Record, size int64) error {
+	v := &liveValue{liveReader: r, db: head.DB, key: head.Key, size: size}
+	if head.Type == record.TypeString { // a sparse bitmap is longer than its stored size
+		n, err := v.do(ctx, "STRLEN", v.key)
+		if err != nil && !wire.IsReply(err, "WRONGTYPE") {
+			return err
+		}
+		v.size = n.Int()
+	}
+	if pager, ok := pagers[head.Type]; ok && v.size > r.maxDumpSize {
+		return v.inPages(ctx, head, pager)
+	}
+	if t := datatype.ByName[head.Type]; t != nil && t.Whole != "" && v.size > r.maxDumpSize {
+		if err := v.streamed(ctx, head, t.Whole); !errors.Is(err, errReplaced) {
+			return err
+		}
+	}
+	payload, err := v.do(ctx, "DUMP", v.key)
+	if err != nil || payload.Null {
+		return err
+	}
+	if err := v.updateExpiry(ctx, &head); err != nil {
+		return err
+	}
+	return r.payload(head, payload.Text)
+}
+
+// updateExpiry reads the expiry again, because the expiry from the scan may belong to an earlier
+// value.
+func (v *liveValue) updateExpiry(ctx context.Context, head *record.Record) error {
+	switch at, err := v.do(ctx, "PEXPIRETIME", v.key); {
+	case wire.IsReply(err, "NOPERM"):
+	case err != nil:
+		return err
+	case at.Int() != missing:
+		head.ExpireAt = max(at.Int(), 0)
+	}
+	return nil
+}
+
+func (r *liveReader) payload(head record.Record, payload string) error {
+	p := []byte(payload)
+	v, err := rdb.Open(p, maxDump)
+	if err != nil {
+		return err
+	}
+	head.Type = types.TypeName(v.Type) // the key may have been replaced since the scan
+	b := record.NewBuilder(head, r.partSize, r.emit)
+	if readable, ok := readableTypes[head.Type]; ok {
+		err = readable.serialized(&v, b)
+	} else if err = v.Visit(b); errors.Is(err, rdb.ErrOpaque) {
+		_, err = b.Write(p)
+	}
+	if err != nil {
+		return err
+	}
+	return b.End()
+}
