@@ -143,21 +143,71 @@ var ranks = map[string]int{
 	"server/handlers":                     105,
 	"server":                              110,
 	"server/metrics":                      110,
-	"cmd/":                                120,
-	"tools/":                              120,
-	"replication/backup/buckettest":       120, // shared by tests
-	"bench":                               120,
-	"bench/":                              120,
+
+	"cmd/cairn":                                 119,
+	"cmd/cairn/internal/console":                117,
+	"cmd/cairn/internal/proxy":                  112,
+	"cmd/cairn/compare":                         112,
+	"cmd/cairn/internal/remote":                 111,
+	"cmd/cairn/internal/node/service":           114,
+	"cmd/cairn/internal/node/daemon":            113,
+	"cmd/cairn/internal/node/datadir":           111,
+	"cmd/cairn/internal/node/logging":           111,
+	"cmd/cairn/internal/node/tuning":            111,
+	"cmd/cairn/internal/operate/reconciler":     115,
+	"cmd/cairn/internal/operate/lifecycle":      114,
+	"cmd/cairn/internal/operate/devcluster":     114,
+	"cmd/cairn/internal/operate/statusmetrics":  114,
+	"cmd/cairn/internal/operate/admin":          113,
+	"cmd/cairn/internal/operate/layout":         112,
+	"cmd/cairn/internal/operate/placement":      111,
+	"cmd/cairn/internal/operate/kube":           111,
+	"cmd/cairn/internal/transfer/demo":          115,
+	"cmd/cairn/internal/transfer/load/bulk":     115,
+	"cmd/cairn/internal/transfer/load":          114,
+	"cmd/cairn/internal/transfer/export":        114,
+	"cmd/cairn/internal/transfer/export/table":  113,
+	"cmd/cairn/internal/transfer/keytool":       113,
+	"cmd/cairn/internal/transfer/mapping":       113,
+	"cmd/cairn/internal/transfer/dataset":       112,
+	"cmd/cairn/internal/transfer/export/record": 112,
+	"cmd/cairn/internal/transfer/indexdef":      112,
+	"cmd/cairn/internal/transfer/datatype":      111,
+	"cmd/cairn/internal/transfer/slotshare":     111,
+	"cmd/cairn/internal/transfer/textfile":      111,
+	"cmd/cairn/internal/backup/keyhistory":      116,
+	"cmd/cairn/internal/backup/restore":         115,
+	"cmd/cairn/internal/backup/namedbackup":     114,
+	"cmd/cairn/internal/cli/client":             113,
+	"cmd/cairn/internal/cli/progress":           112,
+	"cmd/cairn/internal/cli/replyfmt":           112,
+	"cmd/cairn/internal/cli/guide":              111,
+	"cmd/cairn/internal/cli/human":              111,
+	"cmd/cairn/internal/cli/shell":              111,
+	"cmd/cairn/internal/cli/timespec":           111,
+
+	"cmd/cairn/internal/node/sim":   120, // used only by tests
+	"tools/":                        120,
+	"replication/backup/buckettest": 120, // shared by tests
+	"bench":                         120,
+	"bench/":                        120,
 }
 
-// programRank is the rank of programs and their shared helpers, which may import each other.
-const programRank = 120
+// toolRank is the rank of test support, tools and benchmarks, which may import each other.
+const toolRank = 120
 
-// forbiddenImports maps a top-level directory to the ones that its packages must not import.
+const programs = "cmd/cairn/internal/"
+
+// forbiddenImports maps a directory to the ones that its packages must not import.
 var forbiddenImports = map[string][]string{
 	"engine":      {"replication", "cluster", "server"},
 	"replication": {"server"},
 	"cluster":     {"server"},
+
+	programs + "cli":      {programs + "node", programs + "operate", programs + "transfer", programs + "backup"},
+	programs + "node":     {programs + "remote", programs + "operate", programs + "transfer", programs + "backup"},
+	programs + "transfer": {programs + "node", programs + "operate", programs + "backup"},
+	programs + "operate":  {programs + "node", programs + "backup"},
 }
 
 // stdlibOnly lists the packages that may import only the standard library.
@@ -184,7 +234,7 @@ func TestImportLayering(t *testing.T) {
 			if !ours {
 				continue
 			}
-			if r, _ := rankOf(dep); r >= rank && !(r == programRank && rank == programRank) {
+			if r, _ := rankOf(dep); r >= rank && !(r == toolRank && rank == toolRank) {
 				t.Errorf("%s (rank %d) imports %s (rank %d)", name, rank, dep, r)
 			}
 		}
@@ -194,15 +244,17 @@ func TestImportLayering(t *testing.T) {
 func TestForbiddenImports(t *testing.T) {
 	t.Parallel()
 	for _, p := range packages(t) {
-		part, _, _ := strings.Cut(strings.TrimPrefix(p.ImportPath, module), "/")
-		for _, imp := range p.Imports {
-			dep, ours := strings.CutPrefix(imp, module)
-			if other, _, _ := strings.Cut(dep, "/"); ours && slices.Contains(forbiddenImports[part], other) {
-				t.Errorf("%s imports %s", strings.TrimPrefix(p.ImportPath, module), dep)
+		for dir, forbidden := range forbiddenImports {
+			for _, imp := range p.Imports {
+				if isUnder(p.ImportPath, dir) && slices.ContainsFunc(forbidden, func(other string) bool { return isUnder(imp, other) }) {
+					t.Errorf("%s imports %s", p.ImportPath, imp)
+				}
 			}
 		}
 	}
 }
+
+func isUnder(importPath, dir string) bool { return strings.HasPrefix(importPath+"/", module+dir+"/") }
 
 func TestStdlibOnlyPackages(t *testing.T) {
 	t.Parallel()

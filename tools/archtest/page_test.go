@@ -23,7 +23,7 @@ func TestPackagesPageListsRanks(t *testing.T) {
 		}
 	}
 	for name, rank := range ranks {
-		if rank < programRank && !documented[name] {
+		if rank < toolRank && !documented[name] {
 			t.Errorf("docs/internals/packages.md lacks %s", name)
 		}
 	}
