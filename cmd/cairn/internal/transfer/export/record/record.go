@@ -1,5 +1,5 @@
 // Package record defines the files that cairn export writes and cairn load reads: JSON Lines and
-// CSV, with one record in each line or row. docs/guides/export.md specifies both formats. Every
+// CSV, with one record in each line or row. docs/reference/export.md defines both formats. Every
 // release must be able to read the files of earlier ones.
 //
 // A Builder turns the contents of a value into records of bounded size, a Writer encodes them, and
