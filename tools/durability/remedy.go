@@ -49,7 +49,7 @@ func (r *round) awaitSelfRepair(ctx context.Context, seed int) (err error) {
 	return err
 }
 
-// assistRepair follows "When a node does not repair itself" in docs/guides/corruption.md.
+// assistRepair follows "Blocked repairs" in docs/reference/corruption.md.
 func (r *round) assistRepair(ctx context.Context, seed int, reason string) error {
 	addr := r.addr(r.destroyed)
 	table, err := r.Cluster.Table(addr)

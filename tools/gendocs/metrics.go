@@ -23,7 +23,7 @@ Names, labels and types match those of redis_exporter wherever the meaning is th
 work. Metrics that are specific to Cairn start with ~cairn_~.
 
 - [~alerts.yml~](../../tools/monitoring/alerts.yml) contains Prometheus alert rules; add it to ~rule_files~. The
-  [monitoring guide](../guides/monitoring.md#alerts) explains each alert, and the metrics of ~cairn cluster status~.
+  [alert reference](alerts.md) explains each one. ~cairn cluster status~ has [its own metrics](status.md#status-metrics).
 - [~dashboard.json~](../../tools/monitoring/dashboard.json) is a Grafana dashboard (Dashboards, New, Import).
 
 ~~~

@@ -1,4 +1,4 @@
-# Prometheus alert rules for Cairn; docs/guides/monitoring.md has the response to each. Severity "page" needs immediate
+# Prometheus alert rules for Cairn; docs/reference/alerts.md has the response to each. Severity "page" needs immediate
 # attention, and "ticket" can wait for working hours.
 #
 # Service discovery drops a deleted pod's target, and its successor has another address, so no rule detects absence by

@@ -235,10 +235,10 @@ func expressions(t *testing.T) (all []string) {
 }
 
 func TestEveryAlertIsDocumented(t *testing.T) {
-	manual := read(t, "../../docs/guides/monitoring.md")
+	manual := read(t, "../../docs/reference/alerts.md")
 	for _, m := range regexp.MustCompile(`(?s)- alert: (\w+).*?severity: (\w+)`).FindAllStringSubmatch(read(t, rules), -1) {
 		if row := fmt.Sprintf("| `%s` | %s |", m[1], m[2]); !strings.Contains(manual, row) {
-			t.Errorf("monitoring.md lacks the row %s", row)
+			t.Errorf("alerts.md lacks the row %s", row)
 		}
 	}
 }
