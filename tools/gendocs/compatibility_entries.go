@@ -109,26 +109,26 @@ var entries = map[comparison]string{
 // describedElsewhere lists the differences that are not in differences.md, with the commands that
 // they affect. The links are relative to docs/reference.
 var describedElsewhere = []struct{ topic, link, commands string }{
-	{"JSON", "../guides/json.md#differences-from-redis", `
+	{"JSON", "json.md#differences-from-redis", `
 		json.arrappend json.arrindex json.arrinsert json.arrlen json.arrpop json.arrtrim
 		json.clear json.debug|memory json.del json.forget json.get json.merge json.mget json.mset
 		json.numincrby json.nummultby json.numpowby json.objkeys json.objlen json.resp json.set
 		json.strappend json.strlen json.toggle json.type`},
-	{"time series", "../guides/time-series.md#differences-from-redis", `
+	{"time series", "time-series.md#differences-from-redis", `
 		dump ts.add ts.alter ts.create ts.createrule ts.decrby ts.incrby ts.info ts.mget ts.mrange
 		ts.mrevrange ts.queryindex ts.range ts.revrange`},
-	{"filters", "../guides/filters.md#limits-and-differences-from-redis", `
+	{"filters", "filters.md#limits-and-differences-from-redis", `
 		bf.add bf.exists bf.insert bf.loadchunk bf.madd bf.mexists bf.reserve cf.add cf.addnx
 		cf.compact cf.count cf.del cf.exists cf.insert cf.insertnx cf.loadchunk cf.mexists
 		cf.reserve cf.scandump`},
-	{"sketches", "../guides/sketches.md#differences-from-redis", `
+	{"sketches", "sketches.md#differences-from-redis", `
 		cms.incrby cms.initbydim cms.initbyprob cms.merge topk.add topk.incrby topk.reserve
 		tdigest.add tdigest.byrank tdigest.byrevrank tdigest.cdf tdigest.create tdigest.info
 		tdigest.merge tdigest.quantile tdigest.rank tdigest.reset tdigest.revrank
 		tdigest.trimmed_mean`},
-	{"arrays", "../guides/arrays.md#costs-and-limits", `
+	{"arrays", "arrays.md#costs-and-limits", `
 		argrep arinsert armset arring arset`},
-	{"vector sets", "../guides/vector-sets.md#cost-and-limits", `
+	{"vector sets", "vector-sets.md#cost-and-limits", `
 		vadd vrandmember vrange vsetattr vsim`},
 	{"search commands", "search.md#differences-from-redis", `
 		ft._list ft.add ft.config|get ft.config|set ft.dictadd ft.dictdel ft.dictdump ft.get

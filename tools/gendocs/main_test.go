@@ -46,7 +46,7 @@ func TestCompatibility(t *testing.T) {
 		"delifeq":   "as Valkey",
 		"keys":      "differs: [key order](differences.md#keys-and-expiry)",
 		"cms.query": "not compared",
-		"json.mset": "not compared; differs: [JSON](../guides/json.md#differences-from-redis)",
+		"json.mset": "not compared; differs: [JSON](json.md#differences-from-redis)",
 	} {
 		if got, err := compatibility(&command.Command{Name: name}); err != nil || got != want {
 			t.Errorf("%s: got %q and the error %v, want %q", name, got, err, want)
