@@ -232,7 +232,7 @@ func startNode(t *testing.T, script, mode string, nodes ...*testnode.Node) *appl
 // startCelery starts two workers and the program that submits their tasks.
 func startCelery(t *testing.T, url string) *application {
 	t.Helper()
-	python := pythonWith(t, "celery", "python3-celery")
+	python := testnode.Python(t, "celery", "python3-celery")
 	env := append(os.Environ(), "JOBS_URL="+url, "PYTHONDONTWRITEBYTECODE=1", "ROUNDS="+soak.Size("1", "3"))
 	for _, name := range []string{"one@here", "two@here"} {
 		ctx, stop := context.WithCancel(context.Background())
@@ -250,21 +250,6 @@ func startCelery(t *testing.T, url string) *application {
 		})
 	}
 	return startApplication(t, env, python, "celery_jobs.py")
-}
-
-// pythonWith returns a Python interpreter that has the module. It prefers Debian's, which sees
-// Debian's packages.
-func pythonWith(t *testing.T, module, debian string) string {
-	t.Helper()
-	// Importing a large package takes most of a second.
-	const find = "import importlib.util, sys; sys.exit(not importlib.util.find_spec(sys.argv[1]))"
-	for _, interpreter := range []string{"/usr/bin/python3", "python3"} {
-		if exec.Command(interpreter, "-c", find, module).Run() == nil {
-			return interpreter
-		}
-	}
-	testnode.Missing(t, "Python with %s (%s) is not installed", module, debian)
-	return ""
 }
 
 // installed caches the sets of libraries that nodeWith has found.

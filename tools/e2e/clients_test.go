@@ -161,7 +161,7 @@ func runScript(t *testing.T, name string, args ...string) {
 }
 
 func python(t *testing.T, args ...string) {
-	runScript(t, pythonWith(t, "redis.cluster", "python3-redis"), append([]string{"cluster.py"}, args...)...)
+	runScript(t, testnode.Python(t, "redis.cluster", "python3-redis"), append([]string{"cluster.py"}, args...)...)
 }
 
 // nodeScript runs a script from the node directory. Its libraries come from NODE_PATH or from an

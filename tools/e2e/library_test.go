@@ -12,38 +12,35 @@ import (
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
-// TestManualLibrary follows the section "Go library" of docs/guides/install.md in a new module,
-// with this source tree in place of a published version.
+// TestManualLibrary follows the section "Go library" of docs/guides/install.md in a new module.
 func TestManualLibrary(t *testing.T) {
 	testnode.Parallel(t)
-	const module, version = "github.com/cairndb/cairn", "v0.0.0"
 	root, err := testnode.ModuleRoot()
 	if err != nil {
 		t.Fatal(err)
 	}
-	get := regexp.MustCompile(`(?m)^go get (\S+)@VERSION$`).FindStringSubmatch(manualPage(t, "guides/install.md"))
-	if get == nil {
-		t.Fatal("the page has no go get command")
+	commands := regexp.MustCompile(`(?m)^go mod .*`).FindAllString(manualPage(t, "guides/install.md"), -1)
+	if len(commands) == 0 {
+		t.Fatal("the page has no go mod commands")
 	}
 	example, err := os.ReadFile(filepath.Join(root, "engine", "types", "example_test.go"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	program := strings.NewReplacer("package types_test", "package main", "func Example()", "func main()").Replace(string(example))
-	newModule := func() string {
-		dir := t.TempDir()
-		if err := os.WriteFile(filepath.Join(dir, "main.go"), []byte(program), 0o644); err != nil {
-			t.Fatal(err)
-		}
-		runGo(t, dir, nil, "mod", "init", "example.com/embed")
-		runGo(t, dir, nil, "mod", "edit", "-require", module+"@"+version, "-replace", module+"="+root)
-		return dir
+	dir := t.TempDir()
+	if err := os.WriteFile(filepath.Join(dir, "main.go"), []byte(program), 0o644); err != nil {
+		t.Fatal(err)
 	}
-	// go get would ask the module proxy for a version that does not exist. It therefore runs
-	// offline, after a second module has filled the module cache with the dependencies.
-	runGo(t, newModule(), nil, "mod", "tidy")
-	dir, offline := newModule(), []string{"GOPROXY=off", "GOSUMDB=off"}
-	runGo(t, dir, offline, "get", get[1]+"@"+version)
+	runGo(t, dir, nil, "mod", "init", "example.com/embed")
+	for _, command := range commands {
+		args := strings.Fields(command)[1:]
+		for i := range args {
+			args[i] = strings.ReplaceAll(args[i], "CHECKOUT", root)
+		}
+		runGo(t, dir, nil, args...)
+	}
+	offline := []string{"GOPROXY=off", "GOSUMDB=off"}
 	// This fails if a dependency is missing or an import is not allowed.
 	runGo(t, dir, offline, "list", "-deps", ".")
 	// The build cache holds the engine only as compiled for this module, so only a soak run builds

@@ -24,7 +24,7 @@ func TestClientsThroughProxy(t *testing.T) {
 	testnode.Parallel(t)
 	node := nodeWith(t, "ioredis")
 	// Debian's redis-py predates RESP3.
-	pythons := map[int]string{2: pythonWith(t, "redis", "python3-redis"), 3: testnode.RedisVL(t)}
+	pythons := map[int]string{2: testnode.Python(t, "redis", "python3-redis"), 3: testnode.RedisVL(t)}
 	p := startProxiedCluster(t)
 	port := strconv.Itoa(p.proxy.Port)
 

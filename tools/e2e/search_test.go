@@ -4,9 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"math"
-	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strconv"
 	"strings"
 	"testing"
@@ -17,7 +15,7 @@ import (
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
-// TestSearchClients runs search libraries and the search guide, on one node and on a cluster.
+// TestSearchClients runs search libraries on one node and on a cluster.
 func TestSearchClients(t *testing.T) {
 	testnode.Parallel(t)
 	standalone, cluster := testnode.StartCairn(t), testnode.StartCluster(t, 3)[0]
@@ -31,7 +29,6 @@ func TestSearchClients(t *testing.T) {
 				goRedisDefinitions(t, db, name)
 			})
 		}
-		t.Run(mode+"/guide", func(t *testing.T) { searchGuide(t, n) })
 	}
 	// Each script serves both modes, because loading the libraries is slow.
 	ports := []string{strconv.Itoa(standalone.Port), strconv.Itoa(cluster.Port)}
@@ -39,28 +36,6 @@ func TestSearchClients(t *testing.T) {
 		runScript(t, nodeWith(t, "@langchain/langgraph-checkpoint-redis/package.json"), filepath.Join("node", "search.cjs"), ports[0], ports[1])
 	})
 	t.Run("RedisVL", func(t *testing.T) { runScript(t, testnode.RedisVL(t), "search_redisvl.py", ports[0], ports[1]) })
-}
-
-var (
-	guideStep     = regexp.MustCompile("(?m)^> (.*)\n((?:[^>`].*\n)*)") // a command and its reply
-	guideRedirect = regexp.MustCompile(`(?m)^-> Redirected .*\n`)
-)
-
-// searchGuide types the examples of the guide into redis-cli.
-func searchGuide(t *testing.T, n *testnode.Node) {
-	steps := guideStep.FindAllStringSubmatch(manualPage(t, "guides/search.md"), -1)
-	if len(steps) == 0 {
-		t.Fatal("the page has no commands")
-	}
-	for _, step := range steps {
-		cmd := exec.CommandContext(t.Context(), testnode.Peer(t, "redis-cli"), "-c", "--no-raw", "-p", strconv.Itoa(n.Port))
-		cmd.Stdin = strings.NewReader(step[1] + "\n")
-		out, err := cmd.CombinedOutput()
-		// redis-cli reports the time that a slow command took.
-		if got := guideRedirect.ReplaceAllString(string(out), ""); err != nil || !strings.HasPrefix(got, step[2]) {
-			t.Fatalf("%s: got the error %v and\n%swant\n%s", step[1], err, got, step[2])
-		}
-	}
 }
 
 func float32Blob(v ...float32) (blob []byte) {

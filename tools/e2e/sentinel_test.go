@@ -35,7 +35,7 @@ func throughSentinel(t *testing.T, sentinels []string, maxLost int, during func(
 		clients[name] = func() { runScript(t, program, file, all, maxLostArg) }
 	}
 	t.Run("redis-py", func(t *testing.T) {
-		script("redis-py", pythonWith(t, "redis.sentinel", "python3-redis"), "sentinel.py")
+		script("redis-py", testnode.Python(t, "redis.sentinel", "python3-redis"), "sentinel.py")
 	})
 	t.Run("ioredis", func(t *testing.T) {
 		script("ioredis", nodeWith(t, "ioredis"), filepath.Join("node", "sentinel.cjs"))

@@ -33,6 +33,21 @@ func Peer(t testing.TB, name string) string {
 	return path
 }
 
+// Python returns a Python interpreter that has the module. It prefers Debian's, which sees
+// Debian's packages.
+func Python(t testing.TB, module, debian string) string {
+	t.Helper()
+	// Importing a large package takes most of a second.
+	const find = "import importlib.util, sys; sys.exit(not importlib.util.find_spec(sys.argv[1]))"
+	for _, interpreter := range []string{"/usr/bin/python3", "python3"} {
+		if exec.Command(interpreter, "-c", find, module).Run() == nil {
+			return interpreter
+		}
+	}
+	Missing(t, "Python with %s (%s) is not installed", module, debian)
+	return ""
+}
+
 // NeedUsage skips the test if the system does not report a process's resource usage.
 func NeedUsage(t testing.TB) {
 	t.Helper()
