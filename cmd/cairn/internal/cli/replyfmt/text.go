@@ -1,5 +1,5 @@
 // Package replyfmt formats replies as redis-cli does: for people, raw, or as JSON. The intended
-// differences are listed in docs/guides/cli.md.
+// differences are listed in docs/reference/cli.md.
 package replyfmt
 
 import (
