@@ -14,7 +14,7 @@ import (
 // before each head.
 type owners struct {
 	line     string          // the line whose moves have been loaded
-	maps     map[string]bool // names of the maps in the bucket
+	maps     map[string]bool // names of the recent maps that are in the bucket
 	uploaded map[repo.OpenSlot]uploadedSlot
 	// dangling lists the slots that an earlier process reported as open, but never as closed.
 	dangling []repo.OpenSlot
@@ -58,6 +58,11 @@ func (w *owners) upload(ctx context.Context, b bucket.Bucket, role *Role, now, s
 		}
 	}
 	w.uploaded, w.dangling, w.inherited = uploaded, dangling, pendingOwners{}
+	// Each migration group adds a map, so forget those that have left the role's limited history.
+	clear(w.maps)
+	for _, m := range role.Maps {
+		w.maps[m.Name()] = true
+	}
 	return nil
 }
 

@@ -130,3 +130,21 @@ func TestOwnersSurviveOutage(t *testing.T) {
 		t.Errorf("%v: still recorded locally: %s", err, text)
 	}
 }
+
+func TestOwnersForgetOldMaps(t *testing.T) {
+	t.Parallel()
+	const history = 3
+	line := strings.Repeat("a", 40)
+	b, w := buckettest.NewMemory(time.Now), &owners{}
+	role := Role{Cluster: line, Line: line, Node: line, Archives: true, Slots: "0-16383"}
+	for table := range uint64(20) {
+		role.Maps = append(role.Maps, &repo.Map{Table: table, Wall: 1000, Slots: map[string]string{line: role.Slots}})
+		role.Maps = role.Maps[max(len(role.Maps)-history, 0):]
+		if err := w.upload(t.Context(), b, &role, 1000, 0); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if len(w.maps) != history {
+		t.Errorf("got %d remembered maps, want %d", len(w.maps), history)
+	}
+}
