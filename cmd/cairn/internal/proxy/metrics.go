@@ -34,7 +34,7 @@ func (s *stats) countError(err error) {
 // Metrics returns a handler that serves Prometheus metrics at /metrics.
 func (p *Proxy) Metrics() http.Handler {
 	registry := prometheus.NewRegistry()
-	registry.MustRegister(collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	gauge := func(name, help string, get func() int64) {
 		opts := prometheus.GaugeOpts{Name: "cairn_proxy_" + name, Help: help}
 		registry.MustRegister(prometheus.NewGaugeFunc(opts, func() float64 { return float64(get()) }))
