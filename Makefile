@@ -217,6 +217,14 @@ torture: ## inject faults into a real cluster and check its guarantees (partitio
 	$(GO) run ./tools/torture -duration $(TORTURE_TIME) $(TORTURE)
 	$(GO) run ./tools/torture -duration $(TORTURE_TIME) -mode durability
 
+# ENDURANCE passes flags, such as "-speed 0.5". In their own mount namespace, the volumes do not
+# outlive a run that is killed.
+ENDURANCE_TIME ?= 75m
+.PHONY: endurance
+endurance: ## check that resource usage levels off during ENDURANCE_TIME (needs root, a memory cgroup and 20 GB of disk)
+	$(GO) build -buildvcs=false -o bin/endurance ./bench/endurance
+	exec unshare --mount bin/endurance -duration $(ENDURANCE_TIME) $(ENDURANCE)
+
 # BENCH passes flags, such as "-mode fullsync -records 1000000", and runs only that benchmark.
 # DOCUMENT_RIVALS lists the servers that have JSON, Bloom filters or arrays: Kvrocks and Redis 8.8.
 comma := ,

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/cairndb/cairn/internal/timescale"
 	"github.com/cairndb/cairn/replication/backup/bucket"
 	"github.com/cairndb/cairn/replication/backup/repo"
 )
@@ -111,13 +112,13 @@ func (s *upload) chooseScrub(objects map[string]knownFile) map[string]bool {
 		if !current[k.Name] {
 			continue
 		}
-		if total += k.Stored; s.now-k.lastCheck() >= minScrubAge.Milliseconds() {
+		if total += k.Stored; s.now-k.lastCheck() >= timescale.Period(minScrubAge).Milliseconds() {
 			due = append(due, k)
 		}
 	}
 	slices.SortFunc(due, func(a, b knownFile) int { return cmp.Compare(a.lastCheck(), b.lastCheck()) })
 	chosen := map[string]bool{}
-	budget := float64(total) * float64(s.sinceParent) / float64(scrubPeriod)
+	budget := float64(total) * float64(s.sinceParent) / float64(timescale.Period(scrubPeriod))
 	for ; len(due) > 0 && budget > 0; due = due[1:] {
 		chosen[due[0].Key] = true
 		budget -= float64(due[0].Stored)

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/cairndb/cairn/engine/fsutil"
+	"github.com/cairndb/cairn/internal/timescale"
 	"github.com/cairndb/cairn/replication/backup/bucket"
 	"github.com/cairndb/cairn/replication/backup/repo"
 )
@@ -92,7 +93,7 @@ func (w *conflictWatcher) recordFirstStart() error {
 // resolution was added.
 func (w *conflictWatcher) check(ctx context.Context, t archivedTerm) error {
 	fingerprint, others, err := w.listOthers(ctx, t)
-	if err != nil || fingerprint == w.fingerprint && time.Since(w.loaded) < reloadInterval {
+	if err != nil || fingerprint == w.fingerprint && time.Since(w.loaded) < timescale.Period(reloadInterval) {
 		return err
 	}
 	var found *repo.Conflict

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	wal "github.com/cairndb/cairn/engine/log"
+	"github.com/cairndb/cairn/internal/timescale"
 	"github.com/cairndb/cairn/replication/backup/repo"
 )
 
@@ -33,7 +34,7 @@ func (a *archiver) merge(ctx context.Context, last bool) {
 		return
 	}
 	first, newest := &a.small[0], &a.small[len(a.small)-1]
-	if !last && newest.To-first.From < a.m.o.piece && a.m.o.Now().Sub(first.put) < mergeAfter {
+	if !last && newest.To-first.From < a.m.o.piece && a.m.o.Now().Sub(first.put) < timescale.Period(mergeAfter) {
 		return
 	}
 	small := a.small

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/cairndb/cairn/engine/wake"
+	"github.com/cairndb/cairn/internal/timescale"
 	"github.com/cairndb/cairn/replication/backup/bucket"
 	"github.com/cairndb/cairn/replication/backup/repo"
 )
@@ -20,7 +21,7 @@ const (
 
 // runPruner deletes expired objects once a day, and repeats failed lock renewals.
 func (m *Manager) runPruner() {
-	for wake.Sleep(m.work, pruneCheckInterval) == nil {
+	for wake.Sleep(m.work, timescale.Period(pruneCheckInterval)) == nil {
 		m.cleanUp(m.work)
 	}
 }
@@ -52,7 +53,7 @@ func (m *Manager) pruneIfDue(ctx context.Context, role *Role) error {
 		return err
 	}
 	last, _ := strconv.ParseInt(strings.TrimSpace(text), 10, 64) // 0 if malformed
-	if age := m.now() - last; age >= 0 && age < pruneEvery.Milliseconds() {
+	if age := m.now() - last; age >= 0 && age < timescale.Period(pruneEvery).Milliseconds() {
 		return nil
 	}
 	done, err := repo.Prune(ctx, m.cleanup, role.Cluster, m.o.Settings().Keep, m.o.Now())

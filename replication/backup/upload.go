@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/cairndb/cairn/engine"
+	"github.com/cairndb/cairn/internal/timescale"
 	"github.com/cairndb/cairn/replication/backup/bucket"
 	"github.com/cairndb/cairn/replication/backup/repo"
 )
@@ -72,7 +73,7 @@ func (s *upload) loadParent(ctx context.Context, parent string) error {
 
 // usable reports whether this snapshot may reuse an object.
 func (s *upload) usable(k *knownFile) bool {
-	return k.For == s.target && (s.parent[k.Key] || s.now-k.Sent < reuseWindow.Milliseconds())
+	return k.For == s.target && (s.parent[k.Key] || s.now-k.Sent < timescale.Period(reuseWindow).Milliseconds())
 }
 
 func (s *upload) all(ctx context.Context) (err error) {
@@ -228,11 +229,11 @@ func (s *upload) awaitLog(ctx context.Context, until uint64) error {
 		return fmt.Errorf("waiting for the snapshot's log to be archived: %w", err)
 	}
 	now := s.m.o.Now()
-	if now.Sub(s.checked) < recheckAfter {
+	if now.Sub(s.checked) < timescale.Period(recheckAfter) {
 		return nil
 	}
 	for _, k := range s.used {
-		if !s.parent[k.Key] && now.UnixMilli()-k.Sent > (repo.GracePeriod-recheckAfter).Milliseconds() {
+		if !s.parent[k.Key] && now.UnixMilli()-k.Sent > timescale.Period(repo.GracePeriod-recheckAfter).Milliseconds() {
 			return errors.Join(errors.New("archiving the snapshot's log took so long that its files may have been pruned; starting a new snapshot"), s.m.stateDir.forgetKnown())
 		}
 	}

@@ -3,6 +3,8 @@ package config
 import (
 	"strings"
 	"time"
+
+	"github.com/cairndb/cairn/internal/timescale"
 )
 
 // backupDirectives configure backup and restore. Clients cannot redirect backups to another
@@ -47,11 +49,13 @@ func (c *Config) BackupLogInterval() time.Duration { return seconds(backupLogInt
 
 // BackupSnapshotInterval returns the time between snapshots.
 func (c *Config) BackupSnapshotInterval() time.Duration {
-	return scaled(backupSnapshotInterval.of(c), time.Hour)
+	return scaled(backupSnapshotInterval.of(c), timescale.Period(time.Hour))
 }
 
 // BackupKeep returns the retention period for point-in-time recovery.
-func (c *Config) BackupKeep() time.Duration { return scaled(backupKeep.of(c), 24*time.Hour) }
+func (c *Config) BackupKeep() time.Duration {
+	return scaled(backupKeep.of(c), timescale.Period(24*time.Hour))
+}
 
 // BackupMaxHeld returns how many bytes of log may be retained while waiting for the backup storage,
 // or 0 for no limit.

@@ -1,6 +1,10 @@
 package config
 
-import "time"
+import (
+	"time"
+
+	"github.com/cairndb/cairn/internal/timescale"
+)
 
 // healingDirectives configure the detection and repair of disk faults.
 var healingDirectives = []*Directive{
@@ -22,7 +26,9 @@ var (
 )
 
 // ScrubInterval returns the time between scrubs, or 0 if none are scheduled.
-func (c *Config) ScrubInterval() time.Duration { return scaled(scrubInterval.of(c), time.Hour) }
+func (c *Config) ScrubInterval() time.Duration {
+	return scaled(scrubInterval.of(c), timescale.Period(time.Hour))
+}
 
 // ScrubMaxBandwidth returns the bytes per second that a scrub may read, or 0 for no limit.
 func (c *Config) ScrubMaxBandwidth() int64 { return scrubMaxBandwidth.of(c) }

@@ -24,6 +24,7 @@ var ranks = map[string]int{
 	"engine/codec":           0,
 	"internal/syntax":        20,
 	"internal/secret":        0,
+	"internal/timescale":     0,
 	"cluster/network":        0,
 	"cluster/network/simnet": 5,
 

@@ -29,6 +29,8 @@ type client struct {
 	unsent bool
 	first  string // the first command of the current pipeline, for error messages
 	err    error
+	// proxied is set if a failover or a slot migration may abort a transaction that follows WATCH.
+	proxied bool
 }
 
 // newRow returns a row whose clients call step repeatedly, with the number of their earlier calls.

@@ -56,7 +56,12 @@ func files(n int) operation {
 		for range 3 {
 			c.wantStatus("QUEUED")
 		}
-		c.wantArray(3)
+		if replies := c.header('*'); replies < 0 && c.proxied {
+			versions[i]--
+			return
+		} else if replies != 3 {
+			c.wrong("got %d replies to EXEC, want 3", replies)
+		}
 		c.wantInt(1)
 		c.wantInt(1)
 		c.wantStatus("OK")

@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"github.com/cairndb/cairn/internal/timescale"
 )
 
 // GracePeriod is how long unneeded objects are retained, so that running restores and backups that
@@ -27,7 +29,7 @@ type GarbageSet struct {
 func Garbage(l *Listing, keep time.Duration, now time.Time) *GarbageSet {
 	v, _ := newView(l, "")
 	now = v.clock(now)
-	graceCutoff := now.Add(-GracePeriod)
+	graceCutoff := now.Add(-timescale.Period(GracePeriod))
 	newest, ok := v.coverage(allSlots()).before(graceCutoff)
 	if !ok {
 		return &GarbageSet{} // it is not yet known what the first restore will need

@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/cairndb/cairn/internal/timescale"
 	"github.com/cairndb/cairn/replication/backup/bucket"
 )
 
@@ -77,7 +78,7 @@ func Prune(ctx context.Context, b bucket.Bucket, cluster string, keep time.Durat
 	}
 	// These steps are independent. Storage may reject even the deletion of a head that has reached
 	// its version limit, which must not retain everything else.
-	before := l.clock(now).Add(-GracePeriod)
+	before := l.clock(now).Add(-timescale.Period(GracePeriod))
 	err = cmp.Or(p.remove(ctx, b, w.Then), p.pruneData(ctx, b, before), p.remove(ctx, b, l.supersededHeads(before)), p.sweep(ctx, b, before))
 	if err == nil && !horizonWritten {
 		err = Put(ctx, b, &w.Horizon) // there is space for it now

@@ -12,6 +12,7 @@ import (
 	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/engine/notice"
 	"github.com/cairndb/cairn/engine/wake"
+	"github.com/cairndb/cairn/internal/timescale"
 	"github.com/cairndb/cairn/replication/throttle"
 )
 
@@ -75,7 +76,7 @@ func (h *Healer) StopScrub() {
 
 // due reports whether a scheduled pass should start.
 func (r *record) due(interval time.Duration) bool {
-	return interval > 0 && !recent(cmp.Or(r.Completed, r.Created), interval) && !recent(r.Ended, min(interval, incompleteInterval))
+	return interval > 0 && !recent(cmp.Or(r.Completed, r.Created), interval) && !recent(r.Ended, min(interval, timescale.Period(incompleteInterval)))
 }
 
 func (h *Healer) runScrubber(ctx context.Context) {
@@ -96,7 +97,7 @@ func (h *Healer) runScrubber(ctx context.Context) {
 		case !different.empty():
 			rechecker.run(work, different)
 		default:
-			period = schedulePeriod
+			period = timescale.Period(schedulePeriod)
 		}
 		cancel()
 	}

@@ -1,0 +1,100 @@
+package main
+
+import (
+	"errors"
+	"io"
+	"math"
+	"math/rand/v2"
+	"strings"
+	"testing"
+	"time"
+)
+
+const (
+	testCycle = 12 * time.Minute
+	testRate  = 100
+)
+
+// steadySamples returns the samples of a run in which nothing grows, as modified by change.
+func steadySamples(minutes float64, change func(s *sample, minute float64)) (samples []sample) {
+	for at := 0.0; at <= minutes*60; at += 10 {
+		s := sample{at, testRate * at, map[string]metrics{}}
+		for _, source := range []string{"node0", "node1", "proxy", "backup"} {
+			m := metrics{"process_cpu_seconds_total": at / 10, "cairn_proxy_requests_total": 2 * testRate * at}
+			for _, g := range gauges {
+				m[g.metric] = 1000 * g.unit
+			}
+			s.Sources[source] = m
+		}
+		change(&s, at/60)
+		samples = append(samples, s)
+	}
+	return samples
+}
+
+func TestShapes(t *testing.T) {
+	t.Parallel()
+	rng := rand.New(rand.NewPCG(1, 2))
+	sawtooth := func(m, period float64) float64 { return 0.5 * math.Mod(m, period) / period }
+	for _, c := range []struct {
+		name string
+		// excess is the share by which the value exceeds its base in a minute.
+		excess func(m float64) float64
+		want   error
+	}{
+		{"constant", func(float64) float64 { return 0 }, nil},
+		{"noise", func(float64) float64 { return 0.2 * rng.Float64() }, nil},
+		{"plateau", func(m float64) float64 { return min(m, 25) }, nil},
+		{"saturation", func(m float64) float64 { return 1 - math.Exp(-m/12) }, nil},
+		{"decline", func(m float64) float64 { return -m / 100 }, nil},
+		{"sawtooth of a cycle", func(m float64) float64 { return sawtooth(m, 12) }, nil},
+		{"sawtooth of 5 minutes", func(m float64) float64 { return sawtooth(m, 5) }, nil},
+		{"sawtooth of two cycles", func(m float64) float64 { return sawtooth(m, 24) }, nil},
+		{"rise that recedes", func(m float64) float64 { return max(5-math.Abs(m-57), 0) }, nil},
+		{"leak", func(m float64) float64 { return m / 300 }, errGrows},
+		{"leak under noise", func(m float64) float64 { return m/200 + 0.2*rng.Float64() }, errGrows},
+		{"leak under a sawtooth", func(m float64) float64 { return m/200 + sawtooth(m, 5) }, errGrows},
+		{"leak in steps", func(m float64) float64 { return math.Floor(m/12) / 20 }, errGrows},
+		{"leak that starts late", func(m float64) float64 { return max(m-63, 0) / 30 }, errGrows},
+		{"leak that slows down", math.Sqrt, errGrows},
+	} {
+		for _, metric := range []string{"volume_bytes", "go_memstats_heap_alloc_bytes"} {
+			samples := steadySamples(75, func(s *sample, m float64) { s.Sources["node1"][metric] *= 1 + c.excess(m) })
+			if err := judge(io.Discard, samples, testCycle, testRate); !errors.Is(err, c.want) {
+				t.Errorf("%s in %s: got %v, want %v", c.name, metric, err, c.want)
+			}
+		}
+	}
+}
+
+func TestVerdicts(t *testing.T) {
+	t.Parallel()
+	leak := func(source, metric string) func(*sample, float64) {
+		return func(s *sample, m float64) { s.Sources[source][metric] *= 1 + m/50 }
+	}
+	for want, change := range map[string]func(*sample, float64){
+		"proxy resident memory, MiB: does not":     leak("proxy", "process_resident_memory_bytes"),
+		"node0 descriptors: does not":              leak("node0", "process_open_fds"),
+		"backup size, MiB: does not":               leak("backup", "backup_bytes"),
+		"node CPU time per request, µs: does not":  leak("node1", "process_cpu_seconds_total"),
+		"proxy CPU time per request, µs: does not": leak("proxy", "process_cpu_seconds_total"),
+		"node0 goroutines: does not":               func(s *sample, m float64) { s.Sources["node0"]["go_goroutines"] = 100 + math.Floor(m/12) },
+		"proxy goroutines: inconclusive":           func(s *sample, _ float64) { delete(s.Sources["proxy"], "go_goroutines") },
+		"operations per second: inconclusive":      func(s *sample, m float64) { s.Operations = testRate * 60 * min(m, 70) },
+		"inconclusive: the run is too short":       func(s *sample, _ float64) { s.Seconds *= 71.0 / 75 },
+		"inconclusive: a cycle has fewer":          func(s *sample, _ float64) { s.Seconds *= 10 },
+	} {
+		err := judge(io.Discard, steadySamples(75, change), testCycle, testRate)
+		if err == nil || !strings.HasPrefix(err.Error(), want) || strings.Contains(err.Error(), "\n") {
+			t.Errorf("got %v, want only %q", err, want)
+		}
+	}
+}
+
+func TestRareTaskFails(t *testing.T) {
+	t.Parallel()
+	const want = "too few prunes: got 4, want at least 5"
+	if err := checkTasks(io.Discard, []task{{"scrubs", 5, 5}, {"prunes", 4, 5}}); err == nil || err.Error() != want {
+		t.Errorf("got %v, want %q", err, want)
+	}
+}
