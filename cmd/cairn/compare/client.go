@@ -13,14 +13,14 @@ import (
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/remote"
 	"github.com/cairndb/cairn/engine/keys"
-	"github.com/cairndb/cairn/engine/wake"
 	"github.com/cairndb/cairn/server/wire"
 )
 
 const (
 	// retryTimeout bounds how long a request follows redirections and waits for a slot.
-	retryTimeout  = 10 * time.Second
-	retryInterval = 50 * time.Millisecond
+	retryTimeout = 10 * time.Second
+	// sweepInterval is the pause before slots that have moved are scanned again.
+	sweepInterval = 200 * time.Millisecond
 	// idleCheck is less than the shortest "timeout" that a server can have.
 	idleCheck = 500 * time.Millisecond
 )
@@ -41,8 +41,6 @@ type request struct {
 	key   string
 	args  []string
 	reply wire.Value
-	// askAt is the node that an ASK redirection named for the next attempt.
-	askAt string
 	// allowance, if set, limits the size of the reply.
 	allowance *allowance
 }
@@ -175,89 +173,84 @@ func (c *client) must(addr string, db int, args ...string) (wire.Value, error) {
 	return v, err
 }
 
-// do pipelines requests to the owners of their keys, following redirections. In a database that
-// the side does not have, every reply is null.
+// do pipelines requests to the owners of their keys, on all nodes in parallel, and then repeats the
+// rejected ones in order. In a database that the side does not have, every reply is null.
 func (c *client) do(db int, requests []*request) error {
-	var deadline time.Time
-	for attempt := 0; ; attempt++ {
-		if err := c.dispatch(db, requests); err != nil {
-			return err
-		}
-		var retries []*request
-		moved := false
-		for _, r := range requests {
-			if !r.reply.IsError() {
-				continue
-			}
-			asked := c.route(r)
-			r.askAt = ""
-			to, redirected := r.reply.Redirect(asked)
-			switch outcome := remote.Classify(r.reply.Err()); {
-			case to.Ask:
-				r.askAt = to.Addr
-			case redirected:
-				moved = true
-			case (slices.Contains(fatalErrors, r.reply.Code()) || isUnknownCommand(r.reply)) && !optional(r.args[0], r.reply):
-				return c.failure(asked, replyError(r.args[0]+" "+excerpt(r.key), r.reply))
-			case outcome != remote.Transient && outcome != remote.Blocked:
-				continue
-			}
-			retries = append(retries, r)
-		}
-		if requests = retries; len(requests) == 0 {
-			return nil
-		}
-		if attempt == 0 {
-			deadline = time.Now().Add(retryTimeout)
-		} else if r := requests[0]; time.Now().After(deadline) {
-			return c.failure(c.route(r), replyError(r.args[0]+" "+excerpt(r.key), r.reply))
-		} else if err := wake.Sleep(c.ctx, retryInterval); err != nil {
-			return err
-		}
-		if moved {
-			if _, err := c.refresh(); err != nil {
-				return err
-			}
-		}
-	}
-}
-
-func (c *client) route(r *request) string {
-	if r.askAt != "" {
-		return r.askAt
-	}
-	return c.layout.Load().owner(slotOf(r.key))
-}
-
-func slotOf(key string) int { return int(keys.Slot([]byte(key))) }
-
-// dispatch makes one attempt at each request, on all nodes in parallel.
-func (c *client) dispatch(db int, requests []*request) error {
 	byNode := map[string][]*request{}
 	for _, r := range requests {
-		addr := c.route(r)
+		addr := c.owner(r.key)
 		byNode[addr] = append(byNode[addr], r)
 	}
 	var group errgroup.Group
 	for addr, requests := range byNode {
-		cn, err := c.conn(addr, db)
-		group.Go(func() error {
-			if errors.Is(err, errNoDatabase) {
-				for _, r := range requests {
-					r.reply = wire.Value{Kind: '_', Null: true}
-				}
-				return nil
-			}
-			if err != nil {
+		group.Go(c.attempt(wire.Hop{Addr: addr}, db, requests...))
+	}
+	if err := group.Wait(); err != nil {
+		return err
+	}
+	for _, r := range requests {
+		if outcome := remote.Classify(r.reply.Err()); outcome == remote.Transient || outcome == remote.Blocked {
+			if err := c.repeat(db, r); err != nil {
 				return err
 			}
-			if err := cn.pipeline(requests); err != nil {
-				return c.failure(addr, err)
+		}
+	}
+	return nil
+}
+
+// repeat sends a request until a node serves it. A lost connection is permanent; see client.
+func (c *client) repeat(db int, r *request) error {
+	router := remote.Client{RetryFor: retryTimeout}
+	addr := c.owner(r.key)
+	_, err := router.Do(c.ctx, addr, remote.Idempotent, func(to wire.Hop) (wire.Value, error) {
+		addr = to.Addr
+		err := c.attempt(to, db, r)()
+		if err == nil && r.reply.Code() == "MOVED" {
+			_, err = c.refresh()
+		}
+		return r.reply, remote.Permanent(err)
+	})
+	if remote.Classify(err) != remote.Final && c.ctx.Err() == nil { // retryTimeout has elapsed
+		return c.rejection(addr, r)
+	}
+	return err
+}
+
+func (c *client) rejection(addr string, r *request) error {
+	return c.failure(addr, replyError(r.args[0]+" "+excerpt(r.key), r.reply))
+}
+
+func (c *client) owner(key string) string { return c.layout.Load().owner(slotOf(key)) }
+
+func slotOf(key string) int { return int(keys.Slot([]byte(key))) }
+
+// attempt connects to a node, and returns a function that sends the requests once. The functions
+// for different nodes may run concurrently.
+func (c *client) attempt(to wire.Hop, db int, requests ...*request) func() error {
+	cn, err := c.conn(to.Addr, db)
+	return func() error {
+		if errors.Is(err, errNoDatabase) {
+			for _, r := range requests {
+				r.reply = wire.Value{Kind: '_', Null: true}
 			}
 			return nil
-		})
+		}
+		if err != nil {
+			return err
+		}
+		if _, err = cn.Asking(to); err == nil {
+			err = cn.pipeline(requests)
+		}
+		if err != nil {
+			return c.failure(to.Addr, err)
+		}
+		for _, r := range requests {
+			if (slices.Contains(fatalErrors, r.reply.Code()) || isUnknownCommand(r.reply)) && !optional(r.args[0], r.reply) {
+				return c.rejection(to.Addr, r)
+			}
+		}
+		return nil
 	}
-	return group.Wait()
 }
 
 // pipeline writes and reads concurrently, because a server may stop reading until its large
@@ -283,11 +276,6 @@ func (cn *conn) pipeline(requests []*request) error {
 
 func (cn *conn) send(requests []*request) error {
 	for _, r := range requests {
-		if r.askAt != "" {
-			if err := cn.Send("ASKING"); err != nil {
-				return err
-			}
-		}
 		if err := cn.Send(r.args...); err != nil {
 			return err
 		}
@@ -297,15 +285,6 @@ func (cn *conn) send(requests []*request) error {
 
 func (cn *conn) receive(requests []*request) (err error) {
 	for _, r := range requests {
-		if r.askAt != "" {
-			v, err := cn.Receive()
-			if err != nil {
-				return err
-			}
-			if v.IsError() {
-				return replyError("ASKING", v)
-			}
-		}
 		if r.reply, err = cn.receiveWithin(r.allowance); err != nil {
 			return err
 		}

@@ -101,7 +101,7 @@ func (e *enumerator) sweep(pending *slotSet) error {
 		}
 	}
 	if *pending != (slotSet{}) {
-		return wake.Sleep(e.client.ctx, 4*retryInterval)
+		return wake.Sleep(e.client.ctx, sweepInterval)
 	}
 	return nil
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/cli/replyfmt"
+	"github.com/cairndb/cairn/cmd/cairn/internal/remote"
 	"github.com/cairndb/cairn/server/resp"
 	"github.com/cairndb/cairn/server/wire"
 )
@@ -22,7 +23,7 @@ const maxText = 256 << 10
 
 // movedRouter follows MOVED. ASK occurs only for single keys of a slot that Redis's tools are
 // migrating, and is shown to the user instead.
-var movedRouter = wire.Router{MaxAttempts: 5}
+var movedRouter = remote.Client{NoAsk: true}
 
 // statefulCommands either take a connection out of request-reply mode or affect only that
 // connection. They are rejected, because the console uses a new connection for each command.
@@ -92,10 +93,8 @@ func (c *Console) run(ctx context.Context, s *session, addr string, follow bool,
 	defer cancel()
 	began := time.Now()
 	router, sent := movedRouter, false
-	if !follow {
-		router.MaxAttempts = 1
-	}
-	v, err := router.Do(ctx, addr, func(to wire.Hop) (v wire.Value, err error) {
+	router.NoRedirect = !follow
+	v, err := router.Do(ctx, addr, remote.NotIdempotent, func(to wire.Hop) (v wire.Value, err error) {
 		addr, sent = to.Addr, false
 		err = c.withConn(ctx, s.account, addr, func(conn *wire.Conn) (err error) {
 			conn.Timeout = commandTimeout

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/cli/human"
+	"github.com/cairndb/cairn/cmd/cairn/internal/remote"
 	"github.com/cairndb/cairn/server/wire"
 )
 
@@ -195,7 +196,7 @@ func (c *Console) nodeOf(s *session, key string) string {
 // withKey sends request to the node that owns key, following redirections, and then calls fn with
 // that connection and the reply.
 func (c *Console) withKey(ctx context.Context, s *session, db int, request []string, key string, fn func(*wire.Conn, wire.Value) error) error {
-	v, err := movedRouter.Do(ctx, c.nodeOf(s, key), func(to wire.Hop) (v wire.Value, err error) {
+	v, err := movedRouter.Do(ctx, c.nodeOf(s, key), remote.NotIdempotent, func(to wire.Hop) (v wire.Value, err error) {
 		err = c.withConn(ctx, s.account, to.Addr, func(conn *wire.Conn) (err error) {
 			if err := selectDB(conn, db); err != nil {
 				return err

@@ -136,7 +136,7 @@ func (c *Console) openSubscriber(ctx context.Context, s *session, request []stri
 		addr = c.nodeOf(s, request[1])
 	}
 	dial := remote.Prepared(c.Access.Dial, func(conn *wire.Conn) error { return c.prepare(conn, s.account) })
-	v, err := movedRouter.Do(ctx, addr, func(to wire.Hop) (v wire.Value, err error) {
+	v, err := movedRouter.Do(ctx, addr, remote.Idempotent, func(to wire.Hop) (v wire.Value, err error) {
 		if conn, err = remote.Open(ctx, dial, to.Addr); err != nil {
 			return v, err
 		}

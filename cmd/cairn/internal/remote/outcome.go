@@ -14,7 +14,7 @@ type Outcome int
 // The outcomes of a request.
 const (
 	Final     Outcome = iota // a success, or an error that another attempt would repeat
-	Transient                // not executed: a redirection or an error that wire.Router retries
+	Transient                // not executed: a redirection, or a request to try again later
 	Blocked                  // not executed: the node waits for a script, its primary or replicas
 	ReadOnly                 // not executed: the node is a replica
 	Uncertain                // may have been executed: repeat only an idempotent request
@@ -22,7 +22,7 @@ const (
 
 // Classify returns the outcome of a request that ended with err.
 func Classify(err error) Outcome {
-	if err == nil {
+	if err == nil || errors.As(err, new(permanentError)) {
 		return Final
 	}
 	var reply wire.ReplyError
@@ -42,3 +42,15 @@ func Classify(err error) Outcome {
 	}
 	return Final
 }
+
+// Permanent makes the outcome of err Final, so that a Client does not retry. It preserves nil.
+func Permanent(err error) error {
+	if err == nil {
+		return nil
+	}
+	return permanentError{err}
+}
+
+type permanentError struct{ error }
+
+func (e permanentError) Unwrap() error { return e.error }

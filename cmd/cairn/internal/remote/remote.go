@@ -1,5 +1,5 @@
-// Package remote manages the connections of the command-line tools to nodes, and classifies failed
-// requests. It never repeats a request: only the caller knows whether that is safe.
+// Package remote manages the connections of the command-line tools to nodes, and routes and retries
+// their requests. A request that may have been executed is repeated only if it is idempotent.
 package remote
 
 import (
@@ -107,10 +107,21 @@ func (c *Conn) DoOptional(args ...string) (wire.Value, error) {
 	return v, err
 }
 
-// DoHop is like Do, but sends ASKING first if the hop requires it.
+// Asking sends ASKING if the hop requires it. The results are those of wire.Conn.Must. It is not
+// pipelined, because its rejection would hide whether the next command was executed.
+func (c *Conn) Asking(to wire.Hop) (wire.Value, error) {
+	if !to.Ask {
+		return wire.Value{}, nil
+	}
+	return c.Must("ASKING")
+}
+
+// DoHop is like Do, but calls Asking first.
 func (c *Conn) DoHop(to wire.Hop, args []string) (wire.Value, error) {
-	if to.Ask {
-		return c.Pipeline([]string{"ASKING"}, args)
+	if v, err := c.Asking(to); v.IsError() {
+		return v, nil
+	} else if err != nil {
+		return v, err
 	}
 	return c.Do(args...)
 }

@@ -7,19 +7,14 @@ import (
 	"strings"
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/cli/human"
+	"github.com/cairndb/cairn/cmd/cairn/internal/remote"
 	"github.com/cairndb/cairn/server/wire"
 )
-
-// maxAttempts ends a loop between nodes that redirect to each other.
-const maxAttempts = 16
 
 // route runs a command on the node that serves it, and updates the session. It returns the link on
 // which the command was last sent, or nil if that attempt failed before sending.
 func (c *Client) route(ctx context.Context, r request) (l *link, v wire.Value, err error) {
-	router := wire.Router{MaxAttempts: maxAttempts, FollowAsk: true}
-	if !c.tx.mayRedirect(r) {
-		router.MaxAttempts = 1
-	}
+	router := remote.Client{NoRedirect: !c.tx.mayRedirect(r)}
 	router.OnRedirect = func(to wire.Hop) {
 		c.notify("-> Redirected to slot [%s] located at %s", human.Word(strings.Fields(v.Text)[1]), human.Word(to.Addr))
 	}
@@ -31,15 +26,15 @@ func (c *Client) route(ctx context.Context, r request) (l *link, v wire.Value, e
 		return v, err
 	}
 	first, seed := c.addr, c.opts.Endpoint.Addr
-	v, err = router.Do(ctx, first, attempt)
+	v, err = router.Do(ctx, first, remote.NotIdempotent, attempt)
 	if l == nil && c.links[first] == nil && first != seed {
 		// The current node is unreachable, and the user's first node may know its successor. A
 		// command without keys, such as FLUSHALL, was meant for the current node only.
 		if c.addr = seed; r.hasKeys {
-			v, err = router.Do(ctx, seed, attempt)
+			v, err = router.Do(ctx, seed, remote.NotIdempotent, attempt)
 		}
 	}
-	if _, redirected := v.Redirect(""); redirected && router.MaxAttempts == 1 {
+	if _, redirected := v.Redirect(""); redirected && router.NoRedirect {
 		fmt.Fprintln(c.opts.Stderr, "cairn: the transaction is bound to this node by an earlier command; its keys must share a slot, as {a}1 and {a}2 do")
 	}
 	if err != nil {

@@ -7,6 +7,7 @@
 package keytool
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -16,14 +17,12 @@ import (
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/remote"
 	"github.com/cairndb/cairn/engine/keys"
-	"github.com/cairndb/cairn/engine/wake"
 	"github.com/cairndb/cairn/server/resp"
 	"github.com/cairndb/cairn/server/wire"
 )
 
 const (
 	requestTimeout = 15 * time.Second
-	retryInterval  = 100 * time.Millisecond
 	// quietRetry is how long requests are retried before Logf reports it.
 	quietRetry = 2 * time.Second
 )
@@ -122,13 +121,11 @@ func (c *Client) refresh(ctx context.Context) error {
 		}
 		return t.Covered()
 	})
-	if err != nil && addr == c.seed {
+	if err != nil && addr == c.seed && c.isCluster() { // the pin cannot distinguish standalone servers
 		addrs := slices.Collect(remote.Expand(ctx, []string{addr}))
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		if c.topology.Cluster { // the pin cannot distinguish standalone servers
-			c.rememberLocked(addrs)
-		}
+		c.rememberLocked(addrs)
 	}
 	return err
 }
@@ -148,90 +145,64 @@ func (c *Client) shards() []wire.Shard {
 	return c.topology.Shards
 }
 
-// retry calls try until it succeeds, fails permanently, or has failed for c.Wait. It also repeats
-// requests that may have been executed, so try must be idempotent.
-func (c *Client) retry(ctx context.Context, try func() error) error {
-	var since time.Time
-	for logged := false; ; {
-		err := try()
-		if err == nil || ctx.Err() != nil || !c.temporary(err) {
-			return err
-		}
-		if since.IsZero() {
-			since = time.Now()
-		}
-		switch waited := time.Since(since); {
-		case waited > c.Wait:
-			return fmt.Errorf("still unavailable after %v: %w", c.Wait, err)
-		case waited > quietRetry && !logged && c.Logf != nil:
-			c.Logf("%v; retrying for up to %v", err, c.Wait)
-			logged = true
-		}
-		if err := wake.Sleep(ctx, retryInterval); err != nil {
-			return err
-		}
-		_ = c.refresh(ctx) // if this fails, the next attempt asks another node
-	}
-}
-
-// temporary reports whether a failover or a slot migration can cause err.
-func (c *Client) temporary(err error) bool {
+func (c *Client) isCluster() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	outcome := remote.Classify(err)
-	return outcome != remote.Final && (outcome != remote.ReadOnly || c.topology.Cluster)
+	return c.topology.Cluster
 }
 
-// primaryOf returns the address of a slot's primary in the last known topology.
-func (c *Client) primaryOf(slot uint16) (string, error) {
+// primaryOf returns the address of a slot's primary in the last known topology, or "".
+func (c *Client) primaryOf(slot uint16) string {
 	for _, s := range c.shards() {
 		if s.Has(int(slot)) {
-			return s.Primary, nil
+			return s.Primary
 		}
 	}
-	return "", fmt.Errorf("slot %d is not assigned to a node", slot)
+	return ""
 }
 
-// route sends a request to the node that serves a slot, and returns that node's address.
-func (c *Client) route(ctx context.Context, db int, slot uint16, args []string) (v wire.Value, addr string, err error) {
-	return c.routeWith(ctx, slot, func(to wire.Hop) (wire.Value, error) { return c.call(ctx, to, db, args...) })
-}
-
-// routeWith is like route, but calls send for each attempt.
-func (c *Client) routeWith(ctx context.Context, slot uint16, send func(wire.Hop) (wire.Value, error)) (v wire.Value, addr string, err error) {
-	if addr, err = c.primaryOf(slot); err != nil {
-		return v, "", err
-	}
-	router := wire.Router{MaxAttempts: 4, FollowAsk: true, OnRedirect: func(to wire.Hop) {
-		if !to.Ask {
-			// A failure is harmless: the refresh only saves later redirections.
-			_ = c.refresh(ctx)
+// route calls send, which must be idempotent, with the node that serves a slot, until it succeeds,
+// fails permanently, or has failed for c.Wait. The results of both are like those of call.
+func (c *Client) route(ctx context.Context, slot uint16, send func(wire.Hop) (wire.Value, error)) (wire.Value, error) {
+	logf := c.Logf
+	client := remote.Client{RetryFor: c.Wait, Reroute: func(failure error, waited time.Duration) string {
+		if waited > quietRetry && logf != nil {
+			logf("%v; retrying for up to %v", failure, c.Wait)
+			logf = nil
 		}
+		_ = c.refresh(ctx) // if this fails, the next retry asks another node
+		return c.primaryOf(slot)
 	}}
-	// send also returns a redirection as an error, which would stop the router.
-	v, _ = router.Do(ctx, addr, func(to wire.Hop) (reply wire.Value, _ error) {
-		addr = to.Addr
-		reply, err = send(to)
-		return reply, nil
+	v, err := client.Do(ctx, c.primaryOf(slot), remote.Idempotent, func(to wire.Hop) (wire.Value, error) {
+		if to.Addr == "" {
+			return wire.Value{}, fmt.Errorf("slot %d is not assigned to a node", slot)
+		}
+		v, err := send(to)
+		switch code := v.Code(); {
+		case code == "MOVED":
+			_ = c.refresh(ctx) // it only saves later redirections
+			return v, nil
+		case code == "ASK":
+			return v, nil
+		case code == "READONLY" && !c.isCluster(): // no other node can be found
+			return v, remote.Permanent(err)
+		}
+		return v, err
 	})
-	return v, addr, err
+	return v, cmp.Or(err, v.Err())
 }
 
 // Do runs a command on the node that serves key. It repeats the command after a failure, so the
 // command must be idempotent. An error reply is returned both as the value and as an error.
-func (c *Client) Do(ctx context.Context, db int, key string, args ...string) (v wire.Value, err error) {
-	err = c.retry(ctx, func() (err error) {
-		v, _, err = c.route(ctx, db, keys.Slot([]byte(key)), args)
-		return err
-	})
-	return v, err
+func (c *Client) Do(ctx context.Context, db int, key string, args ...string) (wire.Value, error) {
+	return c.route(ctx, keys.Slot([]byte(key)), func(to wire.Hop) (wire.Value, error) { return c.call(ctx, to, db, args...) })
 }
 
 // Watch calls read, and reports whether key was modified meanwhile. It reports false if WATCH is
 // unavailable: to a user without that permission, or after a failover or a slot migration.
 func (c *Client) Watch(ctx context.Context, db int, key string, read func() error) (modified bool, err error) {
-	addr, err := c.primaryOf(keys.Slot([]byte(key)))
-	if err != nil {
+	addr := c.primaryOf(keys.Slot([]byte(key)))
+	if addr == "" {
 		return false, read()
 	}
 	cn, err := c.pool.Get(ctx, c.dial, addr)
@@ -291,13 +262,14 @@ type keyspaceStats struct {
 }
 
 func (c *Client) keyspaceStats(ctx context.Context, db int) (n keyspaceStats, err error) {
-	err = c.retry(ctx, func() error {
+	// Each attempt asks all primaries, so the slot is arbitrary.
+	_, err = c.route(ctx, 0, func(wire.Hop) (v wire.Value, err error) {
 		n = keyspaceStats{slots: make([]slotSize, keys.Slots), histories: map[string]bool{}}
 		owned := int64(0)
 		for _, s := range c.shards() {
-			v, err := c.call(ctx, wire.Hop{Addr: s.Primary}, db, "CAIRN.KEYS", "SLOTS")
+			v, err = c.call(ctx, wire.Hop{Addr: s.Primary}, db, "CAIRN.KEYS", "SLOTS")
 			if err != nil {
-				return err
+				return v, err
 			}
 			owned += v.Field("owned").Int()
 			n.histories[v.Field("history").Text] = true
@@ -309,9 +281,9 @@ func (c *Client) keyspaceStats(ctx context.Context, db int) (n keyspaceStats, er
 			}
 		}
 		if owned != keys.Slots {
-			return fmt.Errorf("the primaries report %d slots instead of %d", owned, keys.Slots)
+			return v, fmt.Errorf("the primaries report %d slots instead of %d", owned, keys.Slots)
 		}
-		return nil
+		return v, nil
 	})
 	return n, err
 }

@@ -9,8 +9,6 @@ import (
 	"testing"
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/node/sim"
-	"github.com/cairndb/cairn/cmd/cairn/internal/remote"
-	"github.com/cairndb/cairn/server/resp"
 	"github.com/cairndb/cairn/server/wire"
 )
 
@@ -167,24 +165,24 @@ func TestSampleOfSkewedData(t *testing.T) {
 	})
 }
 
-// TestOutcomes checks above all that a write that may have been executed is never classified as
-// rejected.
-func TestOutcomes(t *testing.T) {
-	t.Parallel()
-	for want, replies := range map[remote.Outcome][]wire.ReplyError{
-		remote.Final:     {"ERR syntax error", "BUSYKEY exists", "MOVED by a script's own error", resp.ErrNotWritten},
-		remote.Transient: {"MOVED 1 a:1", "ASK 1 :1", "TRYAGAIN x", "CLUSTERDOWN x", "LOADING x"},
-		remote.Blocked:   {"BUSY x", "MASTERDOWN x", resp.ErrNoReplicas},
-		remote.ReadOnly:  {"READONLY x"},
-		remote.Uncertain: {resp.ErrNotAcked, resp.ErrWriteUncertain + "disk full"},
-	} {
-		for _, reply := range replies {
-			if got := remote.Classify(fmt.Errorf("node: %w", reply)); got != want {
-				t.Errorf("%s: got %d, want %d", reply, got, want)
-			}
+// TestFailuresThatAreNotRetried covers the exceptions to the rules for idempotent requests.
+func TestFailuresThatAreNotRetried(t *testing.T) {
+	sim.Run(t, func(t *testing.T, s *sim.Sim) {
+		n := startStandalone(t, s)
+		n.do("SET", "k", "v")
+		c := n.open("~* +@all")
+		defer c.Close()
+		c.Logf = t.Errorf // reports retries
+		reads := 0
+		err := c.Stream(t.Context(), 0, "k", func(io.Reader) error {
+			reads++
+			return io.ErrUnexpectedEOF
+		}, "GET", "k")
+		if reads != 1 || !errors.Is(err, io.ErrUnexpectedEOF) {
+			t.Errorf("got %v after %d reads, want the error of the only read", err, reads)
 		}
-	}
-	if got := remote.Classify(io.EOF); got != remote.Uncertain {
-		t.Errorf("a lost connection: got %d", got)
-	}
+		if _, err := c.Do(t.Context(), 0, "k", "EVAL", "return {err='READONLY replica'}", "0"); !wire.IsReply(err, "READONLY") {
+			t.Errorf("got %v, want READONLY", err)
+		}
+	})
 }

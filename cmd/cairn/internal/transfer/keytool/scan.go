@@ -132,35 +132,35 @@ func (w *walker) step(ctx context.Context, s span, count int64, options ...strin
 		return slices.Concat([]string{"CAIRN.KEYS", w.subcommand, strconv.FormatUint(s.from, 10), strconv.FormatUint(s.to, 10),
 			"COUNT", strconv.FormatInt(count, 10)}, w.options, options, more)
 	}
-	err = w.client.retry(ctx, func() error {
+	_, err = w.client.route(ctx, slotOf(s.from), func(source wire.Hop) (wire.Value, error) {
 		for {
-			v, source, err := w.client.route(ctx, w.DB, slotOf(s.from), request())
+			v, err := w.client.call(ctx, source, w.DB, request()...)
 			if err != nil {
-				return err
+				return v, err
 			}
 			if err := s.shorten(v); err != nil {
-				return err
+				return v, err
 			}
-			replies = []reply{{v, source}}
+			replies = []reply{{v, source.Addr}}
 			target := v.Field("migrating-to").Text
 			if target == "" {
-				return nil
+				return v, nil
 			}
-			target = wire.NodeAddr(target, source)
-			v, err = w.client.call(ctx, wire.Hop{Addr: target}, w.DB, request("IMPORTING")...)
-			if to, ok := v.Redirect(target); ok && to.Addr == source {
-				return nil // the target is not importing, so it serves none of the keys
+			target = wire.NodeAddr(target, source.Addr)
+			imported, err := w.client.call(ctx, wire.Hop{Addr: target}, w.DB, request("IMPORTING")...)
+			if to, ok := imported.Redirect(target); ok && to.Addr == source.Addr {
+				return v, nil // the target is not importing, so it serves none of the keys
 			}
 			if err != nil {
-				return err
+				return v, err
 			}
 			sourceEnd := s.to
-			if err := s.shorten(v); err != nil {
-				return err
+			if err := s.shorten(imported); err != nil {
+				return v, err
 			}
 			if s.to == sourceEnd { // otherwise, repeat both for the shorter span
-				replies = append(replies, reply{v, target})
-				return nil
+				replies = append(replies, reply{imported, target})
+				return v, nil
 			}
 		}
 	})

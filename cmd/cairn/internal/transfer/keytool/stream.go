@@ -18,37 +18,23 @@ import (
 // arrives. read must consume all of it, and is not called for a null reply. The command is repeated
 // only if it fails before that call.
 func (c *Client) Stream(ctx context.Context, db int, key string, read func(io.Reader) error, args ...string) error {
-	started := false
-	var result error
-	send := func(to wire.Hop) (v wire.Value, err error) {
+	_, err := c.route(ctx, keys.Slot([]byte(key)), func(to wire.Hop) (v wire.Value, err error) {
 		err = c.use(ctx, to.Addr, db, func(cn *remote.Conn) (err error) {
-			if to.Ask {
-				if _, err := cn.Must("ASKING"); err != nil {
-					return err
-				}
+			if v, err = cn.Asking(to); err != nil {
+				return err
 			}
 			body := &bulkReader{cn: cn}
 			if v, err = body.request(args); err != nil || v.Null {
 				return err
 			}
-			started = true
-			if err := read(body); err != nil {
-				return err
+			if err = read(body); err == nil {
+				err = body.finish()
 			}
-			return body.finish()
+			return remote.Permanent(err)
 		})
 		return v, err
-	}
-	err := c.retry(ctx, func() error {
-		if _, _, result = c.routeWith(ctx, keys.Slot([]byte(key)), send); started {
-			return nil
-		}
-		return result
 	})
-	if err != nil {
-		return err
-	}
-	return result
+	return err
 }
 
 // bulkReader reads the body of a bulk string. The connection's timeout applies to each read.

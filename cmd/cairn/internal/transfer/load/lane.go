@@ -443,7 +443,7 @@ func (n *lane) sendWithRetry(c *sentCommand) (wire.Value, error) {
 
 // retry is like sendWithRetry, but calls send for each attempt.
 func (n *lane) retry(slot int, send func(to wire.Hop) (wire.Value, error)) (wire.Value, error) {
-	router := wire.Router{RetryFor: retryTimeout, FollowAsk: true, OnRedirect: func(to wire.Hop) {
+	client := remote.Client{RetryFor: retryTimeout, OnRedirect: func(to wire.Hop) {
 		if n.l.imports != nil { // a slot migration need not carry keys that have expired
 			n.l.imports.markUnprotected("slots have moved within the target")
 		}
@@ -451,7 +451,7 @@ func (n *lane) retry(slot int, send func(to wire.Hop) (wire.Value, error)) (wire
 			n.movedSlots[slot] = to.Addr
 		}
 	}}
-	return router.Do(n.l.ctx, n.owner(slot), send)
+	return client.Do(n.l.ctx, n.owner(slot), remote.NotIdempotent, send)
 }
 
 func (n *lane) roundTrip(to wire.Hop, c *sentCommand) (wire.Value, error) {
