@@ -240,6 +240,11 @@ else
 	$(GO) run ./bench/compare $(BENCH)
 endif
 
+# REPORT passes flags, such as "-restart" or "-dir PATH".
+.PHONY: bench-report
+bench-report: ## measure the release build beside its peers, and write the published tables and chart (45 minutes; see bench/README.md)
+	$(GO) run ./bench/compare report $(REPORT)
+
 bench-cold: ## benchmark data larger than memory against kvrocks and fio (needs both in PATH, and a memory cgroup)
 	$(GO) run ./bench/compare -mode cold -rounds 3 $(BENCH)
 

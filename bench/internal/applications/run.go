@@ -82,6 +82,7 @@ func runRounds(ctx context.Context, o harness.Options, servers []server, w workl
 			}
 			harness.Progress("%s: %s: %.1f/s, %.1f µs of CPU, %.0f bytes read, %.0f written, p99 %v",
 				w.name, servers[i].Name, s.Rate, s.CPU, s.Read, s.Written, s.P99)
+			o.Record(w.name, servers[i].Name, s.Sample())
 			samples[i] = append(samples[i], s)
 		}
 	}

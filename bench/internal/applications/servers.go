@@ -49,18 +49,8 @@ func findServers(o harness.Options, binary string) ([]server, error) {
 	return servers, nil
 }
 
-// kvrocksArgs sizes Kvrocks for the memory limit, which it does not detect.
 func kvrocksArgs(o harness.Options, data *dataSet) []string {
-	mib := int(cmp.Or(o.MemoryLimit, BaseMemory) >> 20)
-	args := []string{
-		"--workers", strconv.Itoa(clients), // a worker blocks during a disk read
-		"--lua-strict-key-accessing", "yes", // scripts otherwise run under a global lock
-		"--rocksdb.block_cache_size", strconv.Itoa(mib / 4),
-		"--rocksdb.write_buffer_size", strconv.Itoa(mib / 16),
-		"--rocksdb.compression", "lz4",
-		"--rocksdb.compression_start_level", "0", // a small store has no deeper levels
-		"--rocksdb.wal_ttl_seconds", "0", "--rocksdb.wal_size_limit_mb", "0", // no log archive
-	}
+	args := harness.KvrocksArgs(cmp.Or(o.MemoryLimit, BaseMemory))
 	if data.blobs {
 		args = append(args, "--rocksdb.enable_blob_files", "yes")
 	}

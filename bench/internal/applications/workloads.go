@@ -3,6 +3,7 @@ package applications
 import (
 	"context"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/cairndb/cairn/bench/internal/checked"
@@ -45,6 +46,24 @@ var workloads = []workload{
 // TestNames returns the names that -tests accepts.
 func TestNames() []string {
 	return harness.NamesOf(workloads, func(w workload) string { return w.name })
+}
+
+// TestsByData groups the workloads that share a data set, which one run loads only once.
+func TestsByData() (groups [][]string) {
+	index := map[*dataSet]int{}
+	for _, w := range workloads {
+		if i, ok := index[w.data]; ok {
+			groups[i] = append(groups[i], w.name)
+		} else {
+			index[w.data], groups = len(groups), append(groups, []string{w.name})
+		}
+	}
+	return groups
+}
+
+// InMean reports whether a workload counts towards the geometric mean.
+func InMean(name string) bool {
+	return slices.ContainsFunc(workloads, func(w workload) bool { return w.name == name && !w.notInMean })
 }
 
 // timed repeats an operation on all clients. newOperation sets up the expected state of n items.

@@ -55,6 +55,11 @@ type Result struct {
 	P50, P99, P999, Longest time.Duration
 }
 
+// Sample returns the figures that the report publishes.
+func (r Result) Sample() harness.Sample {
+	return harness.Sample{Value: r.Rate, CPU: r.CPU, P99: r.P99.Seconds() * 1000}
+}
+
 // Medians returns the median of each field, or the zero value if there are no results.
 func Medians(results []Result) Result {
 	return Result{

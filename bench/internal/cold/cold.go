@@ -41,7 +41,7 @@ func findRival(o harness.Options) (harness.CgroupServer, error) {
 	case !strings.HasPrefix(r.Name, "Kvrocks"):
 		return harness.CgroupServer{}, fmt.Errorf("%s is neither Kvrocks nor Cairn", r.Name)
 	}
-	return harness.KvrocksInCgroup(r, "--workers", "16", "--rocksdb.block_cache_size", "256", "--rocksdb.compression", "lz4"), nil
+	return harness.KvrocksInCgroup(r, harness.KvrocksArgs(cmp.Or(o.MemoryLimit, 1<<30))...), nil
 }
 
 // Run measures each selected data set on Cairn and its rival in turn, and prints a table for each.
@@ -88,8 +88,10 @@ func Run(ctx context.Context, o harness.Options, binary string) error {
 			}
 		}
 		var results [2]setResult
-		for range o.Rounds {
-			for i, s := range stores {
+		for round := range o.Rounds {
+			for turn := range stores {
+				i := (round + turn) % len(stores) // no server always runs first
+				s := stores[i]
 				if err := s.round(ctx, o, set.rows, &results[i]); err != nil {
 					return fmt.Errorf("%s: %w", s.server.Name, err)
 				}

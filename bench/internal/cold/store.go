@@ -69,6 +69,7 @@ func (s *store) fill(ctx context.Context, o harness.Options, load *checked.Row) 
 		return err
 	}
 	bytes, err := s.server.Settle(ctx, n)
+	o.Record("files", s.server.Name, harness.Sample{Value: float64(bytes) / (1 << 20)})
 	s.loadRow, s.unitBytes = load.Name, float64(bytes)/float64(s.load.Units)
 	return err
 }
@@ -99,6 +100,7 @@ func (s *store) round(ctx context.Context, o harness.Options, rows []checked.Row
 		if err != nil {
 			return err
 		}
+		o.Record(rows[i].Name, s.server.Name, result.Sample())
 		r.rows[rows[i].Name] = append(r.rows[rows[i].Name], result)
 	}
 	usage, err := n.Usage()

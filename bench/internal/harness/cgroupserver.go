@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strconv"
 	"time"
 
 	"github.com/cairndb/cairn/engine/wake"
@@ -29,6 +30,20 @@ func CairnInCgroup(name, binary string, args []string) CgroupServer {
 // KvrocksInCgroup describes Kvrocks with the given directives.
 func KvrocksInCgroup(r Rival, args ...string) CgroupServer {
 	return CgroupServer{Name: r.Name, Options: testnode.Options{Command: []string{r.Program}, Args: args}, Store: "db", Flush: "FLUSHMEMTABLE"}
+}
+
+// KvrocksArgs sizes Kvrocks for a memory limit in bytes, which it does not detect.
+func KvrocksArgs(memory int64) []string {
+	mib := int(memory >> 20)
+	return []string{
+		"--workers", "16", // a worker blocks during a disk read
+		"--lua-strict-key-accessing", "yes", // scripts otherwise run under a global lock
+		"--rocksdb.block_cache_size", strconv.Itoa(mib / 4),
+		"--rocksdb.write_buffer_size", strconv.Itoa(mib / 16),
+		"--rocksdb.compression", "lz4",
+		"--rocksdb.compression_start_level", "0", // a small store has no deeper levels
+		"--rocksdb.wal_ttl_seconds", "0", "--rocksdb.wal_size_limit_mb", "0", // no log archive
+	}
 }
 
 // Start runs the server on a data directory, in a new cgroup. stop kills it and removes the cgroup.

@@ -47,6 +47,8 @@ type Options struct {
 
 	MaxDisk   int64 // bytes
 	WriteTime time.Duration
+
+	OnSample func(row, server string, s Sample) // set by the report; see Record
 }
 
 // NewCairn prepares a node with its data in a subdirectory of o.Dir.

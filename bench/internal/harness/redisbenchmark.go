@@ -17,11 +17,17 @@ type Measurement struct {
 	CPU            float64 // server CPU time (user and system) per request, in µs
 }
 
+// Sample returns the figures that the report publishes.
+func (m Measurement) Sample() Sample { return Sample{Value: m.Rate, CPU: m.CPU, P99: m.P99} }
+
 // Workload is a row of the table.
 type Workload struct {
 	Test     string
 	Pipeline int
 }
+
+// Row returns the workload's name in the report, such as "get/16".
+func (w Workload) Row() string { return fmt.Sprintf("%s/%d", w.Test, w.Pipeline) }
 
 // RedisBenchmark runs redis-benchmark. The extra arguments select the test, and may override how it
 // connects to the node.

@@ -118,6 +118,7 @@ func (s *proxySide) measureThroughput(ctx context.Context, o harness.Options, w 
 	if err != nil {
 		return err
 	}
+	o.Record(w.Row(), s.name, m.Sample())
 	s.results[w] = append(s.results[w], m)
 	s.nodeCPU[w] = append(s.nodeCPU[w], float64((after-before).Microseconds())/float64(o.RequestsOf(w)))
 	harness.Progress("  %-12s %-5s pipeline %-2d %9.0f/s  p99 %6.2f ms  %5.2f µs CPU", s.name, w.Test, w.Pipeline, m.Rate, m.P99, m.CPU)

@@ -79,6 +79,7 @@ func measure(ctx context.Context, o harness.Options, binary string, loads []harn
 				if err != nil {
 					return fmt.Errorf("%s: %w", s.Name, err)
 				}
+				o.Record(w.Row(), s.Name, m.Sample())
 				measured[i][w] = append(measured[i][w], m)
 				harness.Progress("round %d of %d: %-12s %-10s pipeline %-2d %9.0f/s  p99 %6.2f ms  %5.2f µs CPU", round+1, o.Rounds, s.Name, w.Test, w.Pipeline, m.Rate, m.P99, m.CPU)
 			}

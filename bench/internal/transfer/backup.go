@@ -192,6 +192,7 @@ func (b *backupBench) toDir(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	b.o.RecordValue("backup", rate(first.Bytes, first.Took))
 	b.row("first backup, to a directory", speed(first.Bytes, first.Took, first.CPU), "250 MB/s")
 	// Compactions left over from the load still change files.
 	err = harness.Await(ctx, b.node, func() (bool, error) {
@@ -222,6 +223,7 @@ func (b *backupBench) restores(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	b.o.RecordValue("restore", rate(b.size, files))
 	b.row("restore from snapshot files", speed(b.size, files, filesCPU), "as fast as a full sync")
 	if err := os.Mkdir(filepath.Join(b.o.Dir, "restored"), 0o755); err != nil {
 		return err
@@ -230,6 +232,7 @@ func (b *backupBench) restores(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	b.o.RecordValue("key", one.Seconds())
 	b.row("restore of one key from a named backup", fmt.Sprintf("%.1f s", one.Seconds()), "1 s")
 	written := min(b.o.Records, 1_000_000)
 	harness.Progress("writing %d records again", written)
@@ -251,6 +254,7 @@ func (b *backupBench) restores(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	b.o.RecordValue("recovery", rate(b.size+to-from, all))
 	b.row("point-in-time recovery: log replay after the snapshot", speed(to-from, all-files, allCPU-filesCPU), "80 MB/s")
 	return os.RemoveAll(filepath.Join(b.o.Dir, "bucket"))
 }

@@ -56,6 +56,9 @@ func FullSync(ctx context.Context, o harness.Options, binary string) error {
 	if c.disk[1], err = writeSpeed(ctx, o.Dir, size); err != nil {
 		return err
 	}
+	o.RecordValue("sync", rate(size, c.took))
+	o.RecordValue("p99", harness.Percentile(c.during, 99).Seconds()*1000)
+	o.RecordValue("disk", (c.disk[0]+c.disk[1])/2/1e6)
 	c.print(o, float64(size))
 	return nil
 }
@@ -71,6 +74,10 @@ func (c *fullSyncResult) run(ctx context.Context, o harness.Options, binary stri
 	harness.Progress("loading %d records of %d random bytes", o.Records, o.RecordSize)
 	if _, err := harness.RecordLoader(primary, o.Records, o.RecordSize).Run(ctx); err != nil {
 		return err
+	}
+	// Until the store has been flushed, the primary would send its log instead of its files.
+	if v, err := primary.Do("SAVE"); err != nil || v.IsError() {
+		return errors.Join(err, v.Err())
 	}
 	if c.loaded, err = primary.Usage(); err != nil {
 		return err

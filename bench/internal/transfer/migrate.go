@@ -2,7 +2,6 @@ package transfer
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -29,7 +28,7 @@ const (
 )
 
 // Migrate migrates slots 0 to 99 between two primaries, first without load and then back under
-// load. It also migrates them between two redis-servers with redis-cli.
+// load. It also migrates them with redis-cli, between nodes of Cairn and of its rival.
 func Migrate(ctx context.Context, o harness.Options, binary string) error {
 	nodes, err := harness.StartPair(o, func(dir string) testnode.Options {
 		return testnode.CairnOptions(binary, dir, append([]string{"--cluster-enabled", "yes"}, o.Args...)...)
@@ -61,21 +60,31 @@ func Migrate(ctx context.Context, o harness.Options, binary string) error {
 	if err != nil {
 		return err
 	}
-	pause, err := nodes[1].Info("cluster")
+	if failed > 0 {
+		return fmt.Errorf("%d of %d requests failed during the migration", failed, ops)
+	}
+	pause, err := harness.InfoNumber(nodes[1], "cluster", "cluster_slot_migration_max_pause_usec")
 	if err != nil {
 		return err
 	}
-	redis, err := reshard(ctx, o, tags)
-	if err != nil {
-		return err
-	}
+	harness.Kill(nodes) // their compactions would slow the next measurements
 	rate := func(n int, d time.Duration) float64 { return float64(n) / d.Seconds() }
+	o.RecordValue("idle", rate(o.Keys, withoutClients))
+	o.RecordValue("busy", rate(o.Keys, busy))
+	o.RecordValue("latency", harness.Percentile(pauses, 100).Seconds()*1000)
 	fmt.Printf("| %d slots, %d keys of %d bytes | keys/s |\n|---|---|\n", movedSlots, o.Keys, o.ValueSize)
 	fmt.Printf("| CLUSTER MIGRATESLOTS | %.0f |\n", rate(o.Keys, withoutClients))
-	fmt.Printf("| with %d clients (%.0f operations/s, %d failed) | %.0f |\n", o.Clients, rate(ops, busy), failed, rate(o.Keys, busy))
-	fmt.Printf("| redis-cli --cluster reshard, %d keys | %.0f |\n", o.Keys/reshardDivisor, redis)
-	fmt.Printf("\nMaximum client latency per slot: median %v, p99 %v, max %v; over %v without a migration: median %v, p99 %v. Commands were paused for %s µs.\n",
-		harness.Percentile(pauses, 50), harness.Percentile(pauses, 99), harness.Percentile(pauses, 100), controlTime, harness.Percentile(quiet, 50), harness.Percentile(quiet, 99), pause["cluster_slot_migration_max_pause_usec"])
+	fmt.Printf("| with %d clients (%.0f operations/s) | %.0f |\n", o.Clients, rate(ops, busy), rate(o.Keys, busy))
+	for i, server := range []harness.Rival{{Name: "Cairn", Program: binary, IsCairn: true}, o.Rivals[0]} {
+		moved, err := reshard(ctx, o, server, fmt.Sprintf("reshard%d-", i), tags)
+		if err != nil {
+			return fmt.Errorf("%s: %w", server.Name, err)
+		}
+		o.Record("reshard", server.Name, harness.Sample{Value: moved})
+		fmt.Printf("| redis-cli --cluster reshard on %s, %d keys | %.0f |\n", server.Name, o.Keys/reshardDivisor, moved)
+	}
+	fmt.Printf("\nMaximum client latency per slot: median %v, p99 %v, max %v; over %v without a migration: median %v, p99 %v. Commands were paused for %d µs.\n",
+		harness.Percentile(pauses, 50), harness.Percentile(pauses, 99), harness.Percentile(pauses, 100), controlTime, harness.Percentile(quiet, 50), harness.Percentile(quiet, 99), pause)
 	return nil
 }
 
@@ -184,16 +193,16 @@ func (t *traffic) end() (pauses []time.Duration, ops int, failed int64) {
 }
 
 // reshard migrates the same slots with redis-cli and fewer keys, and returns the rate in keys/s.
-func reshard(ctx context.Context, o harness.Options, tags []string) (float64, error) {
-	server, err1 := exec.LookPath("redis-server")
-	cli, err2 := exec.LookPath("redis-cli")
-	if err := errors.Join(err1, err2); err != nil {
-		return 0, err
-	}
+func reshard(ctx context.Context, o harness.Options, server harness.Rival, dirPrefix string, tags []string) (float64, error) {
 	nodes, err := harness.StartPair(o, func(dir string) testnode.Options {
-		return testnode.RedisOptions(server, dir, "--cluster-enabled", "yes")
-	}, "redis")
+		options := server.Options(dir, o.Fsync(), o.Args)
+		options.Args = append(options.Args, "--cluster-enabled", "yes")
+		return options
+	}, dirPrefix)
 	defer harness.Kill(nodes)
+	if err == nil && server.IsCairn {
+		err = harness.AwaitRaftGroup(ctx, nodes[0])
+	}
 	if err != nil {
 		return 0, err
 	}
@@ -211,11 +220,16 @@ func reshard(ctx context.Context, o harness.Options, tags []string) (float64, er
 	}
 	harness.Progress("redis-cli --cluster reshard of %d keys", total)
 	began := time.Now()
-	cmd := exec.CommandContext(ctx, cli, "--cluster", "reshard", nodes[0].Addr(), "--cluster-from", ids[0], "--cluster-to", ids[1],
+	cmd := exec.CommandContext(ctx, "redis-cli", "--cluster", "reshard", nodes[0].Addr(), "--cluster-from", ids[0], "--cluster-to", ids[1],
 		"--cluster-slots", strconv.Itoa(movedSlots), "--cluster-yes")
 	cmd.Stderr = os.Stderr
 	if out, err := cmd.Output(); err != nil {
 		return 0, fmt.Errorf("%w\n%s", err, out[max(0, len(out)-2000):])
 	}
-	return float64(total) / time.Since(began).Seconds(), nil
+	took := time.Since(began)
+	moved, err := nodes[1].Do("DBSIZE")
+	if err == nil && moved.Int() != int64(total) {
+		err = fmt.Errorf("the target has %s of %d keys", moved.Text, total)
+	}
+	return float64(total) / took.Seconds(), err
 }
