@@ -16,7 +16,7 @@ const (
 	probeBytes = 64 << 20
 	probeTime  = 3 * time.Second
 	// replayRate is the speed of log replay, in bytes per second; see
-	// docs/reference/performance.md.
+	// the backup mode of bench/compare.
 	replayRate = 80 << 20
 )
 
