@@ -18,21 +18,21 @@ export CGO_ENABLED ?= 0
 # Tests and checks share one set of flags, so that each package compiles once. -trimpath lets all
 # checkouts share the build cache. The PGO profile and debug information would only add build time,
 # as would optimizing the large client libraries that the tests use.
-check test test-binary test-packages test-deployment chart lint lint-go lint-source race soak explore generate: export GOFLAGS := \
+check test test-integration test-binary test-packages test-deployment chart lint lint-go lint-source race soak explore generate: export GOFLAGS := \
 	$(GOFLAGS) -trimpath -pgo=off -buildvcs=false -gcflags=all=-dwarf=false -ldflags=-w \
 	'-gcflags=github.com/redis/...=-dwarf=false -N -l'
 
 .DEFAULT_GOAL := build
-.PHONY: help build run cluster check test test-binary test-packages test-deployment soak lint lint-source lint-go lint-js generate notices packages chart race race-all bench bench-cold bench-scale bench-cache bench-cluster crash torture explore fuzz demo-data clean FORCE
+.PHONY: help build run cluster check test test-integration test-binary test-packages test-deployment soak lint lint-source lint-go lint-js generate notices packages chart race race-all bench bench-cold bench-scale bench-cache bench-cluster crash torture explore fuzz demo-data clean FORCE
 
 help: ## list the targets
-	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "%-17s%s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "%-18s%s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 build: bin/cairn ## build bin/cairn
 
 # The first build prints each package that it compiles, to show progress.
 bin/cairn: FORCE
-	@test -e $@ || echo "Building $@; the first build needs about six CPU minutes"
+	@test -e $@ || echo "Building $@; the first build needs 6 to 11 CPU minutes"
 	@$(GO) build $(if $(wildcard $@),,-v) -buildvcs=false -ldflags "-X main.version=$$VERSION" -o $@ ./cmd/cairn
 
 run: bin/cairn ## run a single node on 127.0.0.1:6379, with data in ./data/node
@@ -57,8 +57,9 @@ TEST_FLAGS = -count=1 -vet=off -timeout=20m
 LIST = $(GO) list -e -buildvcs=false
 # $(call tested,PATTERNS) lists the matching packages that have tests.
 tested = $(shell $(LIST) -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' $(1) | sed 's,^github.com/cairndb/cairn,.,')
-# These packages take longest and mostly wait for nodes, so they start first and overlap with the rest.
-SLOW_PACKAGES = ./tools/e2e ./cmd/cairn ./server
+# These packages take longest or mostly wait for nodes, so they start first and overlap with the rest.
+SLOW_PACKAGES = ./tools/smoke ./tools/e2e ./cmd/cairn ./cmd/cairn/internal/node/sim ./server ./tools/doctest \
+	./tools/difftest ./replication ./engine
 TEST_PACKAGES = $(SLOW_PACKAGES) $(filter-out $(SLOW_PACKAGES) ./tools/archtest ./tools/installtest ./tools/torture,$(call tested,./...))
 # The packages whose tests start no processes.
 FAST_PACKAGES = $(filter-out %/archtest,$(shell $(LIST) -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}} {{.TestImports}} {{.XTestImports}}{{end}}' ./... | sed -n '/tools\/testnode/!s/ .*//p'))
@@ -68,14 +69,19 @@ check: lint-source ## check formatting, go vet, the architecture and generated f
 	$(GO) vet -tags soak,deployment ./...
 	@$(TESTRUN) -- -short -vet=off $(FAST_PACKAGES)
 
-# The torture test runs alone, because it checks how soon a cluster recovers.
-test: test-binary ## run the tests; those that need a missing program are skipped (RETRIES=0 turns retries off)
-	@$(TESTRUN) -binaries '$(CACHE)/tests' -alone ./tools/torture -- $(TEST_FLAGS) -p=$(TEST_JOBS) $(TEST_PACKAGES)
+# One list divides ALL_TESTS between the two targets, so each test runs in exactly one of them. The
+# torture test runs alone, because it checks how soon a cluster recovers.
+ALL_TESTS = -binaries '$(CACHE)/tests' -alone ./tools/torture -- $(TEST_FLAGS) -p=$(TEST_JOBS) $(TEST_PACKAGES)
+test: test-binary ## run the quick tests, which need only Go (RETRIES=0 turns retries off)
+	@CAIRN_GO_ONLY=1 $(TESTRUN) -except tools/testrun/integration.txt $(ALL_TESTS)
+
+test-integration: test-binary ## run the other tests; those that need a missing program are skipped
+	@$(TESTRUN) -only tools/testrun/integration.txt $(ALL_TESTS)
 
 # Without CAIRN_BINARY, each package would check that the binary is up to date.
-test test-packages race soak: export CAIRN_BINARY ?= $(CURDIR)/bin/test/cairn
+test test-integration test-packages race soak: export CAIRN_BINARY ?= $(CURDIR)/bin/test/cairn
 test-binary:
-	@echo "Building bin/test/cairn; with an empty build cache, this needs about three CPU minutes"
+	@echo "Building bin/test/cairn; with an empty build cache, this needs 3 to 6 CPU minutes"
 	@$(GO) build -o bin/test/cairn ./cmd/cairn
 
 test-packages: test-binary ## test the release artifacts and their installation (needs root and dpkg)
@@ -186,7 +192,8 @@ race: test-binary ## run the race detector on the concurrent packages and the pr
 	exit $$status
 # The tag selects the Go implementation of zstd, which releases use too.
 RACE_FLAGS = -race -tags=pebblegozstd
-RACE_RUN = $(TESTRUN) -binaries '$(CACHE)/race-tests' -- $(TEST_FLAGS) $(RACE_FLAGS) -short -p=3
+RACE_RUN = $(TESTRUN) -binaries '$(CACHE)/race-tests' $(RACE_SELECTION) -- $(TEST_FLAGS) $(RACE_FLAGS) -short -p=3
+RACE_SELECTION = -except tools/testrun/race-all.txt
 # The tests of ./cmd/cairn drive separate processes, so they need a binary with the detector. These
 # cover the goroutines of package main, and a node's startup and shutdown.
 RACE_BINARY = $(CURDIR)/bin/test/cairn-race
@@ -195,14 +202,17 @@ RACE_SIMULATIONS = InSyncFailover|ManualFailover|BackToBackMigrations|AskWaitsFo
 # The packages whose tests share state between goroutines. The tests of ./server and ./engine use
 # the others concurrently. The slowest come first, so that they overlap with the rest.
 RACE_PACKAGES = ./server ./engine ./replication ./cluster ./tools/bubble \
+	$(addprefix ./cmd/cairn/,compare internal/console internal/transfer/keytool internal/transfer/load internal/transfer/load/bulk internal/proxy) \
 	$(addprefix ./replication/,backup backup/bucket) \
 	$(addprefix ./cluster/,epoch gossip migrate internal/role internal/shared internal/topology) \
 	$(addprefix ./engine/,log search search/ann search/index search/segment internal/diskio internal/tables wake) \
 	$(addprefix ./server/,command config node wire) \
-	$(addprefix ./server/internal/,budget clients heal keymigrate pubsub pubsub/relay searchnet) \
-	$(addprefix ./cmd/cairn/,compare internal/console internal/transfer/keytool internal/transfer/load internal/transfer/load/bulk internal/proxy)
+	$(addprefix ./server/internal/,budget clients heal keymigrate pubsub pubsub/relay searchnet)
 
-race-all: RACE_PACKAGES = $(filter-out ./cmd/cairn,$(call tested,./cmd/... ./server/... ./engine/... ./replication/... ./cluster/...))
+# The simulations take longest, because they use one processor under the detector.
+race-all: TEST_FLAGS += -timeout=3h
+race-all: RACE_SELECTION =
+race-all: RACE_PACKAGES = $(filter-out ./cmd/cairn,$(call tested,./cmd/... ./server/... ./engine/... ./replication/... ./cluster/... ./internal/... ./tools/bubble))
 race-all: race ## run the race detector on all packages of the product
 
 # CRASH passes extra flags to the crash runner, such as "-cold" or "-kills 50".

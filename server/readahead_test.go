@@ -11,6 +11,7 @@ import (
 
 	"github.com/cairndb/cairn/server/wire"
 	"github.com/cairndb/cairn/tools/poll"
+	"github.com/cairndb/cairn/tools/seeds"
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
@@ -18,7 +19,7 @@ import (
 // the given number of replies, which exceed what the server and the sockets buffer.
 func stalledPaths(t *testing.T, prepare func(*Server), fn func(t *testing.T, srv *testServer, c *wire.Conn, replies int)) {
 	t.Parallel()
-	for i := range 8 {
+	for _, i := range seeds.Sample([]int{0, 1, 2, 3, 4, 5, 6, 7}) {
 		portable, secure, streamed := i&1 != 0, i&2 != 0, i&4 != 0
 		t.Run(fmt.Sprintf("portable=%t,tls=%t,streamed=%t", portable, secure, streamed), func(t *testing.T) {
 			t.Parallel()

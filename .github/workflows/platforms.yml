@@ -25,4 +25,4 @@ jobs:
         with:
           go-version: "1.26"
           check-latest: true
-      - run: make test
+      - run: make --keep-going test test-integration

@@ -155,6 +155,7 @@ var releaseBuilds sync.Map
 // soak run, tests use only the oldest and the newest release.
 func (r Release) Binary(t testing.TB) string {
 	t.Helper()
+	needsMoreThanGo(t, "an earlier release")
 	build, _ := releaseBuilds.LoadOrStore(r, sync.OnceValues(r.Build))
 	path, err := build.(func() (string, error))()
 	if err != nil {

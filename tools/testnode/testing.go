@@ -23,9 +23,19 @@ func Missing(t testing.TB, format string, args ...any) {
 	t.Skipf(format+" ("+RequirePeers+"=1 makes this a failure)", args...)
 }
 
+// needsMoreThanGo fails a test that uses another program in "make test", even if the program is
+// installed. Otherwise only newcomers would notice that the test is skipped.
+func needsMoreThanGo(t testing.TB, program string) {
+	t.Helper()
+	if os.Getenv("CAIRN_GO_ONLY") == "1" {
+		t.Fatalf("this test needs %s; list it in tools/testrun/integration.txt", program)
+	}
+}
+
 // Peer returns the path of a program that the test compares with or drives.
 func Peer(t testing.TB, name string) string {
 	t.Helper()
+	needsMoreThanGo(t, name)
 	path, err := exec.LookPath(name)
 	if err != nil {
 		Missing(t, "%s is not installed", name)
@@ -37,6 +47,7 @@ func Peer(t testing.TB, name string) string {
 // Debian's packages.
 func Python(t testing.TB, module, debian string) string {
 	t.Helper()
+	needsMoreThanGo(t, "Python")
 	// Importing a large package takes most of a second.
 	const find = "import importlib.util, sys; sys.exit(not importlib.util.find_spec(sys.argv[1]))"
 	for _, interpreter := range []string{"/usr/bin/python3", "python3"} {

@@ -3,7 +3,8 @@
 //
 //	testrun [flags] -- [go test flags] PACKAGES
 //
-// A flag of "go test" must be one argument, as in -timeout=20m.
+// A flag of "go test" must be one argument, as in -timeout=20m. The flags -only and -except
+// divide the tests of the packages in two; see selection.
 //
 // General-purpose runners such as gotestsum retry every failed assertion. That would hide a write
 // that is lost in one run of a hundred, so testrun decides from each failure's messages; see
@@ -31,12 +32,17 @@ type runner struct {
 	dir       string // the module's directory
 	paths     *strings.Replacer
 	flags     []string // for go test
+	selection selection
+	filters   filters
 	retry     bool
 	policy    policy
 	out       io.Writer
 }
 
-func main() { os.Exit(run(os.Args[1:], os.Stdout)) }
+func main() {
+	execIfWrapper()
+	os.Exit(run(os.Args[1:], os.Stdout))
+}
 
 // run returns the exit code: 0 if the tests passed, 1 if they failed, and 2 if they did not run.
 func run(args []string, out io.Writer) int {
@@ -52,7 +58,7 @@ func run(args []string, out io.Writer) int {
 }
 
 func runTests(args []string, out io.Writer) (passed bool, err error) {
-	r := runner{out: out}
+	r := runner{out: out, filters: filters{}}
 	flags := flag.NewFlagSet("testrun", flag.ContinueOnError)
 	flags.SetOutput(out)
 	flags.StringVar(&r.goCommand, "go", "go", "the go `command`")
@@ -62,6 +68,8 @@ func runTests(args []string, out io.Writer) (passed bool, err error) {
 	guarantees := flags.String("guarantees", "", "the `page` that names the tests of the guarantees")
 	binaries := flags.String("binaries", "", "keep the test binaries in this `directory`; their names must differ")
 	alone := flags.String("alone", "", "also test this `package`, after the others have finished")
+	flags.Func("only", "run only the tests that this `file` lists", func(file string) error { return r.selection.read(file, true) })
+	flags.Func("except", "omit the tests that this `file` lists", func(file string) error { return r.selection.read(file, false) })
 	if err := flags.Parse(args); err != nil {
 		return false, err
 	}
@@ -124,12 +132,18 @@ func (r *runner) goList(args ...string) (string, error) {
 
 // testInTurn tests the first packages, and then the last ones, if any.
 func (r *runner) testInTurn(first, last []string) (*results, error) {
-	all, err := r.goList(slices.Concat([]string{"-e", "-find"}, first, last)...)
+	first, err := r.selectPackages(first)
 	if err != nil {
 		return nil, err
 	}
+	if last, err = r.selectPackages(last); err != nil {
+		return nil, err
+	}
+	if len(first) == 0 {
+		return nil, errors.New("no package is selected")
+	}
 	res := newResults(r.out, r.paths)
-	res.packages = strings.Count(all, "\n")
+	res.packages = len(first) + len(last)
 	defer res.showProgress()()
 	if err = r.goTest(res, first...); err == nil && len(last) > 0 {
 		err = r.goTest(res, last...)
@@ -143,6 +157,9 @@ func (r *runner) goTest(res *results, args ...string) error {
 	// With -json, tests are verbose, and data-driven tests would log every step that passes.
 	cmd.Env = append(os.Environ(), "DATADRIVEN_QUIET_LOG=true")
 	cmd.Dir, cmd.Stdout, cmd.Stderr = r.dir, res, res
+	if err := r.filters.apply(cmd); err != nil {
+		return err
+	}
 	earlier := len(res.failures)
 	err := cmd.Run()
 	// Exit code 1 is accounted for only if every package has a result, and one of them failed.

@@ -7,6 +7,11 @@ import (
 	"testing"
 )
 
+func TestMain(m *testing.M) {
+	execIfWrapper()
+	m.Run()
+}
+
 // TestRuns runs the tests in testdata/sample with the go command.
 func TestRuns(t *testing.T) {
 	// The test cache tracks only the files that this process opens, so the test reads the sample by
@@ -60,6 +65,18 @@ func TestRuns(t *testing.T) {
 			"alone", "-alone ./panics -- -run=TestPasses|TestPanics .", 1, map[string]int{"TestPasses": 1},
 			[]string{"FAILED sample/panics.TestPanics", "\n1 passed, 2 failed, 0 skipped\n"},
 		},
+		{
+			"only", "-only testdata/list.txt -- . ./broken ./panics", 1, map[string]int{"TestPasses": 1, "TestFlaky": 2, "TestFlakySubtest": 0},
+			[]string{"FAILED sample/panics.TestPanics", "\n2 passed, 2 failed, 0 skipped\n"},
+		},
+		{
+			"except", "-except testdata/list.txt -alone ./panics -- -run=TestPasses|TestFlaky|TestPanics .", 0,
+			map[string]int{"TestPasses": 0, "TestFlaky": 0, "TestFlakySubtest": 2},
+			[]string{"\n1 passed, 0 failed, 0 skipped\n"},
+		},
+		{"nothing selected", "-only testdata/list.txt -- ./broken", 2, nil, []string{"no package is selected"}},
+		{"two lists", "-only testdata/list.txt -except testdata/list.txt -- .", 2, nil, []string{"only one list"}},
+		{"bad list", "-only testdata/sample/go.mod -- .", 2, nil, []string{`go.mod:1: "sample" is not the name`}},
 		{"unusable cache", "-binaries /dev/null/tests -- -run=TestPasses .", 0, nil, []string{"linking all", "\n1 passed"}},
 		{"bad flag of go test", "-- -count=x .", 2, nil, []string{"testrun: go test: exit status 2"}},
 		{"bad retries", "-retries 2 -- .", 2, nil, []string{"must be 0 or 1"}},

@@ -36,7 +36,7 @@ func TestViewsMatchTheKeys(t *testing.T) {
 					t.Logf("options %+v, events %s", o, strings.Join(w.events[max(0, len(w.events)-40):], " "))
 				}
 			}()
-			for range 250 {
+			for range seeds.Cases(250) {
 				w.step()
 			}
 			w.verify()
