@@ -20,7 +20,9 @@ const (
 )
 
 // isOwn reports whether a command exists only in Cairn. Only Cairn's versions start with 0.
-func isOwn(c *command.Command) bool { return strings.HasPrefix(c.Since, "0.") }
+func isOwn(c *command.Command) bool {
+	return strings.HasPrefix(c.Name, "cairn.") || strings.HasPrefix(c.Since, "0.")
+}
 
 // compatibility returns a command's cell in the compatibility column. It fails unless the command
 // is Cairn's own or has exactly one entry.

@@ -12,37 +12,37 @@ import (
 const proxyFlags = sessionFlags | command.NoScript | command.NoMulti | command.AllowBusy | command.Unrestricted
 
 var proxyCommands = []*command.Command{{
-	Name: "cairn.proxy", Arity: -2, Group: "connection", Since: "0.5.0", Complexity: "Depends on subcommand.",
+	Name: "cairn.proxy", Arity: -2, Group: "connection", Since: "1.0.0", Complexity: "Depends on subcommand.",
 	Summary: "Manages a connection that serves a proxy's client. Used internally by cairn proxy.",
 	Sub: []*command.Command{
 		{
 			Name: "cairn.proxy|allowed", Arity: 3, Flags: proxyFlags, Run: proxyAllowed,
-			Categories: []string{"connection"}, Group: "connection", Since: "0.5.0", Complexity: "O(1)",
+			Categories: []string{"connection"}, Group: "connection", Since: "1.0.0", Complexity: "O(1)",
 			Summary: "Verifies that the user may run a command without keys, which the proxy emulates.",
 			Args:    []arg.Doc{arg.String("command")},
 		},
 		{
 			Name: "cairn.proxy|attach", Arity: 4, Flags: proxyFlags | command.NoAuth | command.AllowSubscribed, Run: proxyAttach,
-			Categories: []string{"connection"}, Group: "connection", Since: "0.5.0", Complexity: "O(1)",
+			Categories: []string{"connection"}, Group: "connection", Since: "1.0.0", Complexity: "O(1)",
 			Summary: "Resets the connection for a new client of a proxy.",
 			Args:    []arg.Doc{arg.String("ip"), arg.String("ticket")},
 		},
 		{
 			Name: "cairn.proxy|confine", Arity: 3, Flags: proxyFlags, Run: proxyConfine,
-			Categories: []string{"connection"}, Group: "connection", Since: "0.5.0",
+			Categories: []string{"connection"}, Group: "connection", Since: "1.0.0",
 			Complexity: "O(N) where N is the number of the user's key patterns",
 			Summary:    "Verifies that the user can access only keys with a prefix, and confines the connection to them.",
 			Args:       []arg.Doc{arg.String("prefix")},
 		},
 		{
 			Name: "cairn.proxy|sync", Arity: 2, Flags: proxyFlags | command.AllowSubscribed, Run: proxySync,
-			Categories: []string{"connection"}, Group: "connection", Since: "0.5.0", Complexity: "O(N) where N is the number of nodes",
+			Categories: []string{"connection"}, Group: "connection", Since: "1.0.0", Complexity: "O(N) where N is the number of nodes",
 			Summary: "Waits until a subscriber has received the messages that any node has published so far.",
 		},
 		{
 			// The handler checks the permission, which +@connection and +@fast must not grant.
 			Name: "cairn.proxy|ticket", Arity: 2, Flags: proxyFlags &^ command.Fast, Run: proxyTicket,
-			Categories: []string{"admin", "dangerous"}, Group: "connection", Since: "0.5.0", Complexity: "O(1)",
+			Categories: []string{"admin", "dangerous"}, Group: "connection", Since: "1.0.0", Complexity: "O(1)",
 			Summary: "Returns the secret with which a proxy reports the addresses of its clients, or null without permission.",
 		},
 	},

@@ -204,7 +204,7 @@ var stringCommands = []*command.Command{
 	},
 	{
 		Name: "cairn.set", Arity: -3, Flags: command.Write | command.DenyOOM | command.Quick, Run: setCounted,
-		Group: "server", Since: "0.5.0", Complexity: "O(1)",
+		Group: "server", Since: "1.0.0", Complexity: "O(1)",
 		Categories: []string{"string"},
 		Summary:    "Internal: sets a key to a string, and returns the number of keys that were replaced.",
 		Keys:       []command.KeySpec{{Flags: []string{"OW", "update"}, BeginIndex: 1, Step: 1}},
