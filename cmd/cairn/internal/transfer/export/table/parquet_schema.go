@@ -62,7 +62,7 @@ func (l *layout) field(s *shape, path []string, binary bool) *field {
 		}
 		f.Node = groupOf(f.children)
 	}
-	if f.Leaf() && !hasStatistics(f.Type(), s.longest) {
+	if f.Leaf() && !hasStatistics(f.Type(), s) {
 		f.Node, l.options = parquet.Leaf(unboundedType{f.Type()}), append(l.options, parquet.SkipPageBounds(path...))
 	}
 	f.Node = parquet.Optional(f.Node)

@@ -1,20 +1,22 @@
 package table
 
 import (
+	"math"
 	"strings"
 	"unicode/utf8"
 
 	"github.com/parquet-go/parquet-go"
 )
 
-// hasStatistics reports whether a column's smallest and largest values are written. longest is the
-// size of its longest value in bytes.
-func hasStatistics(t parquet.Type, longest int) bool {
+// hasStatistics reports whether a column's smallest and largest values are written.
+func hasStatistics(t parquet.Type, s *shape) bool {
 	switch t.Kind() {
+	case parquet.Double: // the bounds exclude NaN, so a filter in DuckDB would skip its rows
+		return !s.hasNaN
 	case parquet.FixedLenByteArray: // parquet-go sorts negative decimals after positive ones
 		return false
 	case parquet.ByteArray: // the footer stays in memory, with both values for each row group
-		return longest <= 4096
+		return s.longest <= 4096
 	}
 	return true
 }
@@ -24,6 +26,9 @@ func hasStatistics(t parquet.Type, longest int) bool {
 type unboundedType struct{ parquet.Type }
 
 func (t unboundedType) NewColumnIndexer(int) parquet.ColumnIndexer {
+	if t.Kind() == parquet.Double {
+		return unboundedIndexer{t.Type.NewColumnIndexer(0), parquet.DoubleValue(math.Inf(-1)), parquet.DoubleValue(math.Inf(1))}
+	}
 	low, high := "", strings.Repeat(string(utf8.MaxRune), 4)
 	if t.Kind() == parquet.FixedLenByteArray {
 		low, high = "\x80"+strings.Repeat("\x00", t.Length()-1), "\x7f"+strings.Repeat("\xff", t.Length()-1)

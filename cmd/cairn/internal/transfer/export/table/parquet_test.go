@@ -3,6 +3,7 @@ package table
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"testing"
@@ -162,5 +163,21 @@ func TestEmptyTextInParquet(t *testing.T) {
 		if _, got := readColumn(t, file); got != test.want || strings.Contains(got, "~") != (notes != "") {
 			t.Errorf("%s: got %q with the notes %q", name, got, notes)
 		}
+	}
+}
+
+// Bounds exclude NaN, so a reader that filters by them would skip its rows.
+func TestParquetBoundsWithNaN(t *testing.T) {
+	file, _ := write(t, newTable(t, Options{}), record.Parquet, hash("a", "1.5", "b", "1.5"), hash("a", "NaN", "b", "inf"))
+	f := openParquet(t, file)
+	for i, want := range []bool{false, true} {
+		if s := f.Metadata().RowGroups[0].Columns[i].MetaData.Statistics; (s.MaxValue != nil || s.Max != nil) != want {
+			t.Errorf("column %d: got %+v, want bounds: %t", i, s, want)
+		}
+	}
+	index, err := f.RowGroups()[0].ColumnChunks()[0].ColumnIndex()
+	check(t, err)
+	if low, high := index.MinValue(0).Double(), index.MaxValue(0).Double(); !math.IsInf(low, -1) || !math.IsInf(high, 1) {
+		t.Errorf("the page has the bounds %v and %v", low, high)
 	}
 }

@@ -32,6 +32,7 @@ type shape struct {
 	longest  int // bytes
 
 	finite        bool // a value is neither NaN nor an infinity, which alone could be words
+	hasNaN        bool
 	numbers       bool // a value has the syntax of a number
 	plainCells    bool // a field of a hash is neither an array nor an object
 	indexedAsText bool
@@ -72,6 +73,7 @@ func (in *inference) observe(s *shape, v value, depth int) {
 	}
 	s.decimal.observe(v)
 	s.finite = s.finite || !isNonFinite(v)
+	s.hasNaN = s.hasNaN || strings.EqualFold(v.text, "NaN")
 	if !s.numbers {
 		_, s.numbers = splitNumber(v)
 	}
