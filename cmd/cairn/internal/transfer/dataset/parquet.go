@@ -72,6 +72,7 @@ func readParquet(file *io.SectionReader, memory int, o Options, fn func(*Record)
 	notes := newNotes(o.Note)
 	root := parseSchema(footer.Schema, notes)
 	footer.validate(root.leaves, file.Size())
+	footer.checkUnits(root, notes)
 	r.index, r.record.nestedTimes = footer.rangeIndex(root, notes), root.nestedTimes()
 	for _, group := range footer.RowGroups {
 		for i, c := range root.leaves {

@@ -158,6 +158,24 @@ func TestPandasIndex(t *testing.T) {
 	}
 }
 
+func TestPandasUnits(t *testing.T) {
+	for _, test := range []struct{ column, dtype, want string }{
+		{"i16", "period[M]", `warning: "i16" has the pandas type "period[M]"`},
+		{"i16", "timedelta64[s]", `warning: "i16" has the pandas type "timedelta64[s]"`},
+		{"i16", "duration[us][pyarrow]", `warning: "i16" has the pandas type "duration[us][pyarrow]"`},
+		{"i16", "int64", "row 1"},
+		{"interval", "timedelta64[s]", "row 1"},
+		{"absent", "period[M]", "row 1"},
+	} {
+		file := editFooter(t, parquetFixture(t, "duckdb"), func(f *parquetFooter) {
+			f.Metadata = []keyValue{{"pandas", fmt.Sprintf(`{"columns":[{"field_name":%q,"numpy_type":%q}]}`, test.column, test.dtype)}}
+		})
+		if got := describe("", sectionOf(file), Options{}, false); !strings.HasPrefix(got, test.want) {
+			t.Errorf("%+v: got %.200s", test, got)
+		}
+	}
+}
+
 func TestParquetRepeatedNames(t *testing.T) {
 	file := editFooter(t, parquetFixture(t, "times"), func(f *parquetFooter) { f.Schema[2].Name = "utc" })
 	wantText(t, describe("", sectionOf(file), Options{}, false), `"utc_1":"2030`)

@@ -18,7 +18,11 @@ const hiveNull = "__HIVE_DEFAULT_PARTITION__"
 func partitionsOf(path string, o Options) (columns []Field) {
 	for dir := range strings.SplitSeq(filepath.ToSlash(filepath.Dir(path)), "/") {
 		name, value, ok := strings.Cut(dir, "=")
-		if !ok || name == "" || !utf8.ValidString(dir) {
+		if !ok || name == "" {
+			continue
+		}
+		if !utf8.ValidString(dir) {
+			o.Note(fmt.Sprintf("warning: the directory %s adds no column, because its name is not UTF-8; rename it", textfile.Quote(dir)))
 			continue
 		}
 		f := Field{Name: unescapePath(name), Kind: Cell, Text: unescapePath(value)}

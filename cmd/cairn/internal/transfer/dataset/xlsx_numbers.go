@@ -63,15 +63,20 @@ var builtInFormats = []struct {
 }
 
 var (
-	formatLiteral = regexp.MustCompile(`"[^"]*"|[\\_*].|general|standaa?rd|am/pm`)
+	formatLiteral = regexp.MustCompile(`"[^"]*"|[\\_*].|am/pm`)
+	formatGeneral = regexp.MustCompile(`general|standaa?rd`)
 	formatElapsed = regexp.MustCompile(`\[(h+|m+|s+)\]`)
 	formatOption  = regexp.MustCompile(`\[[^\]]*\]|;.*|\.0+`) // also further sections and decimals
+	// formatBlank matches a first section that hides the value, as in [=0]"";d/m/yy.
+	formatBlank = regexp.MustCompile(`^(\[[^\]]*\]|[^;\[\pL0#?])*;`)
+	formatDate  = regexp.MustCompile(`[dmy]|\bg*e+\b|aaa`) // also East Asian eras and weekdays
 )
 
 func parseNumberFormat(code string) numberFormat {
 	if code = formatLiteral.ReplaceAllString(strings.ToLower(code), ""); formatElapsed.MatchString(code) {
 		return durationFormat
 	}
+	code = formatBlank.ReplaceAllString(formatGeneral.ReplaceAllString(code, "#"), "")
 	code = formatOption.ReplaceAllString(code, "")
 	switch hasClock := strings.ContainsAny(code, "hs"); {
 	case strings.HasPrefix(code, "00"):
@@ -81,7 +86,7 @@ func parseNumberFormat(code string) numberFormat {
 		return timestampFormat
 	case hasClock:
 		return clockFormat
-	case strings.ContainsAny(code, "dmy"):
+	case formatDate.MatchString(code):
 		return dateFormat
 	}
 	return plainFormat

@@ -116,10 +116,10 @@ func TestSharedStringsSpill(t *testing.T) {
 
 func TestNumberFormats(t *testing.T) {
 	for want, codes := range map[numberFormat][]string{
-		plainFormat:     {"General", "Standard", "@", "0.00E+00", `0 "days"`, `[Red]#,##0.00\ \m`, "0.00 USD", "[$USD] General"},
+		plainFormat:     {"General", "Standard", "@", "0.00E+00", `0 "days"`, `[Red]#,##0.00\ \m`, "0.00 USD", "[$USD] General", ";;;", "General;d", "[<9]0;d"},
 		paddedFormat:    {"00000", `000\-00`},
-		dateFormat:      {"YYYY-MM-DD", "[$-F800]dddd, mmmm dd", "mmm", `d "hs";@`},
-		clockFormat:     {"h:mm AM/PM", "mm:ss.000"},
+		dateFormat:      {"YYYY-MM-DD", "[$-F800]dddd, mmmm dd", "mmm", `d "hs";@`, `[=0]"";d/m/yy`, "[<1]-;yyyy", `[$-411]ggge"年"`, "(aaa)"},
+		clockFormat:     {"h:mm AM/PM", "mm:ss.000", "[=0];h:mm"},
 		timestampFormat: {`yyyy-mm-dd\Thh:mm:ss.000`},
 		durationFormat:  {"[hh]:mm"},
 	} {

@@ -10,6 +10,9 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"unicode/utf8"
+
+	"golang.org/x/text/encoding/charmap"
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/cli/human"
 	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/textfile"
@@ -125,9 +128,9 @@ func (a *archive) choose(o Options) (*zip.File, error) {
 		isData := f.Mode().IsRegular() && !documentName.MatchString(path.Base(f.Name)) &&
 			!slices.ContainsFunc(strings.Split(path.Clean("/"+f.Name), "/"), markerName.MatchString)
 		if isData {
-			names = append(names, f.Name)
+			names = append(names, displayName(f))
 		}
-		if o.Member == "" && isData || o.Member != "" && f.Name == o.Member {
+		if o.Member == "" && isData || o.Member != "" && (f.Name == o.Member || displayName(f) == o.Member) {
 			matches = append(matches, f)
 		}
 	}
@@ -140,6 +143,16 @@ func (a *archive) choose(o Options) (*zip.File, error) {
 		return nil, fmt.Errorf("--member: there is no file %s; the files are: %s", textfile.Quote(o.Member), quoteAll(names))
 	}
 	return nil, fmt.Errorf("the archive has %d files (%s): select one with --member, or unpack it and load the directory", len(names), quoteAll(names))
+}
+
+// displayName returns a name that the user can type. One that is not UTF-8 is in code page 437 by
+// the specification. Windows may have used another one, so the result must not become data.
+func displayName(f *zip.File) string {
+	if utf8.ValidString(f.Name) {
+		return f.Name
+	}
+	name, _ := charmap.CodePage437.NewDecoder().String(f.Name) // every byte is valid
+	return name
 }
 
 // quoteAll lists the first of some names for a message.
