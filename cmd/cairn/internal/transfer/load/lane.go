@@ -349,7 +349,7 @@ func (n *lane) read(b *batch) error {
 				return v.Err()
 			}
 			// Merged commands are idempotent, and are retried one by one to find those that fail.
-			if outcome == remote.Transient || merged > 1 {
+			if outcome == remote.Transient && !c.isScriptError(v) || merged > 1 {
 				n.rejected = append(n.rejected, b.commands[i:i+merged]...)
 				n.pause(true)
 				continue
@@ -438,7 +438,14 @@ func (n *lane) pause(on bool) {
 // while the cluster cannot serve the command. A timeout is fatal, because each later command would
 // wait as long.
 func (n *lane) sendWithRetry(c *sentCommand) (wire.Value, error) {
-	return n.retry(c.slot, func(to wire.Hop) (wire.Value, error) { return n.roundTrip(to, c) })
+	v, err := n.retry(c.slot, func(to wire.Hop) (wire.Value, error) {
+		v, err := n.roundTrip(to, c)
+		if c.isScriptError(v) {
+			err = remote.Permanent(errScriptFailed)
+		}
+		return v, err
+	})
+	return v, ignoreErr(err, errScriptFailed)
 }
 
 // retry is like sendWithRetry, but calls send for each attempt.

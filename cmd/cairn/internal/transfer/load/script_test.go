@@ -1,0 +1,33 @@
+package load
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/cairndb/cairn/server/resp"
+	"github.com/cairndb/cairn/tools/testnode"
+)
+
+func TestScriptErrorIsNotRetried(t *testing.T) {
+	target := testnode.StartCairn(t)
+	// The script writes, and returns its arguments as errors, one for each attempt.
+	const script = `local text = ARGV[redis.call('INCR', KEYS[1])] return text and redis.error_reply(text)`
+	for i, test := range []struct {
+		replies  []string
+		attempts int
+	}{
+		{[]string{"TRYAGAIN rate limit"}, 1},
+		{[]string{"LOADING the cart"}, 1},
+		{[]string{resp.ErrSlotMoving + " script: on @user_script:1."}, 1},
+		{[]string{resp.ErrTryAgain, resp.ErrLoading, "CLUSTERDOWN in the script"}, 3},
+	} {
+		key := fmt.Sprint("attempts", i)
+		err := loadRecords(t, target, func(yield func([]string) error) error {
+			return yield(append([]string{"eval", script, "1", key}, test.replies...))
+		})
+		wantError(t, err, test.replies[test.attempts-1])
+		if got := run(t, target, "GET "+key).Int(); got != int64(test.attempts) {
+			t.Errorf("%q: the script ran %d times, want %d", test.replies, got, test.attempts)
+		}
+	}
+}
