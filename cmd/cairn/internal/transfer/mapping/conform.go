@@ -27,6 +27,12 @@ type binding struct {
 
 func (b *binding) isTextual() bool { return b.Type == schema.Text || b.Type == schema.Tag }
 
+// keepsText reports whether the user has declared the values as text, which no index may convert.
+func (b *binding) keepsText() bool {
+	c := b.column
+	return c != nil && c.explicit && (c.typ == typeText || c.typ == typeTag)
+}
+
 // fitsAll reports whether the field reads all examined values as they are.
 func (b *binding) fitsAll() bool {
 	c := b.column
@@ -39,7 +45,7 @@ func (b *binding) fitsAllAdapted() bool {
 	case schema.Text, schema.Tag:
 		return c.kinds&containers == 0
 	case schema.Numeric:
-		return c.kinds&^(texts|1<<dataset.Number) == 0 && c.inexact.text == ""
+		return c.kinds&^(texts|1<<dataset.Number) == 0 && c.inexact.text == "" && !b.keepsText()
 	case schema.Vector:
 		return b.Vector.Type == vector.Float32 && c.vectors.dimension == b.Vector.Dim && c.typ == typeVector && !c.kinds.has(dataset.Binary)
 	}
@@ -167,12 +173,13 @@ func (b *binding) convert(f dataset.Field, inHash bool) (dataset.Kind, string, c
 		if !inHash && (f.Kind == dataset.Number || f.Kind == dataset.Bool && b.Type == schema.Text) {
 			return dataset.String, f.Text, toString
 		}
+	case b.keepsText() && !f.IsEmpty():
 	case f.IsEmpty(), f.Kind != dataset.Binary && (f.Text == "[]" || isNaN(f.Text)):
 		return dataset.Null, "", toNull
 	case b.Type == schema.Numeric && texts.has(f.Kind):
 		return b.convertNumber(f.Text, inHash)
 	case b.Type == schema.Geo && !coordinatePair.MatchString(f.Text), b.Type == schema.Geo && strings.HasPrefix(f.Text, "["):
-		if point, ok := parsePoint(f, false); ok {
+		if point, ok := parsePoint(f, false); ok && !hasOtherMembers(f) {
 			return dataset.String, point, toPoint
 		}
 	case b.Type == schema.Vector && (inHash || texts.has(f.Kind)):

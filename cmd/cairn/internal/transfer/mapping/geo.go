@@ -3,6 +3,7 @@ package mapping
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/dataset"
@@ -15,6 +16,9 @@ const coordinate = `([-+]?[\d.]+(?:[eE][-+]?\d+)?)`
 var (
 	coordinatePair = regexp.MustCompile(`^[(\[]?\s*` + coordinate + `\s*[,;\s]\s*` + coordinate + `\s*[)\]]?$`)
 	wktPoint       = regexp.MustCompile(`^(?i:(?:SRID=4326;)?POINT)\s*\(\s*` + coordinate + `\s+` + coordinate + `\s*\)$`)
+
+	lonNames = []string{"lon", "lng", "long", "longitude"}
+	latNames = []string{"lat", "latitude"}
 )
 
 // parsePoint converts a location to "longitude,latitude". latFirst applies only to a plain pair of
@@ -30,12 +34,12 @@ func parsePoint(f dataset.Field, latFirst bool) (point string, ok bool) {
 		lon, lat = m[1], m[2]
 	} else if object, err := f.ParseJSON(); err == nil {
 		for member := range object.Children {
-			switch strings.ToLower(member.Name) {
-			case "lon", "lng", "long", "longitude":
+			switch name := strings.ToLower(member.Name); {
+			case slices.Contains(lonNames, name):
 				lon = member.Text
-			case "lat", "latitude":
+			case slices.Contains(latNames, name):
 				lat = member.Text
-			case "coordinates": // GeoJSON
+			case name == "coordinates": // GeoJSON
 				return parsePoint(member, false)
 			}
 		}
@@ -43,6 +47,23 @@ func parsePoint(f dataset.Field, latFirst bool) (point string, ok bool) {
 	x, lonOK := schema.ParseNumber(lon)
 	y, latOK := schema.ParseNumber(lat)
 	return lon + "," + lat, lonOK && latOK && schema.Point{Lon: x, Lat: y}.Valid()
+}
+
+// hasOtherMembers reports whether a location is an object with data that parsePoint discards.
+func hasOtherMembers(f dataset.Field) bool {
+	object, err := f.ParseJSON()
+	if err != nil || object.Kind != dataset.Object {
+		return false
+	}
+	for member := range object.Children {
+		switch name := strings.ToLower(member.Name); {
+		case slices.Contains(lonNames, name), slices.Contains(latNames, name):
+		case name == "type" && member.Text == "Point", name == "coordinates" && !hasOtherMembers(member):
+		default:
+			return true
+		}
+	}
+	return false
 }
 
 // pointColumn is a column that --type NAME=geo:LON:LAT adds to each record.

@@ -300,3 +300,14 @@ func TestSubjectOf(t *testing.T) {
 		}
 	}
 }
+
+func TestDeclaredTextIsChecked(t *testing.T) {
+	existing := strings.Fields("FT.CREATE i ON JSON SCHEMA $.n AS n NUMERIC")
+	m, _, err := mapAll(Options{Key: "k:#{#}", Types: []string{"n=text"}}, dataset.Options{}, `{"n":"1"}`, existing)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if accepted := m.AcceptedFields("i"); accepted != nil {
+		t.Errorf("%q is not checked, although it rejects a string", accepted)
+	}
+}
