@@ -49,9 +49,10 @@ func (q *Queued) DBAfter(n *node.Node, db int) int {
 	return db
 }
 
-// QueueDB returns the database in which the next queued command will run.
+// QueueDB returns the database in which the next queued command will run. A failed transaction
+// never runs its SELECT commands, so they do not count.
 func (s *Session) QueueDB() int {
-	if len(s.Queue) == 0 {
+	if len(s.Queue) == 0 || s.MultiFailed {
 		return s.DB
 	}
 	return s.queueDB
