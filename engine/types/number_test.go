@@ -70,6 +70,9 @@ func TestFieldAdd(t *testing.T) {
 			}
 		}
 	}
+	if got, _ := (Field{Signed: true, Bits: 8}).Add(math.MinInt64, 0, Saturate); got != math.MinInt8 {
+		t.Errorf("the smallest integer saturates to %d", got)
+	}
 	wide := Field{Signed: true, Bits: 64}
 	for _, c := range []struct{ value, delta, saturated int64 }{
 		{math.MaxInt64, 1, math.MaxInt64}, {math.MinInt64, -1, math.MinInt64}, {math.MinInt64, math.MaxInt64, -1}, {-1, math.MinInt64, math.MinInt64}, {0, math.MinInt64, math.MinInt64},

@@ -115,6 +115,12 @@ var dataTypes = []Difference{
 		},
 	},
 	{
+		Name:     "saturation",
+		Commands: "bitfield",
+		Cairn:    "With `OVERFLOW SAT`, `BITFIELD SET` clamps every value below a signed field's range to its minimum.",
+		Note:     "For values close to -9223372036854775808, Redis's check overflows, and it stores the maximum.",
+	},
+	{
 		Name:     "encoding after SORT",
 		Commands: "object|encoding",
 		Cairn:    "`SORT` does not convert a sorted set to a `skiplist`, so a small one still stores a score of `-0` as `0`.",

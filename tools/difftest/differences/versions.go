@@ -556,6 +556,11 @@ var fromRedis7 = []Difference{
 		},
 	},
 	{
+		Name:  "TIME",
+		Cairn: "`TIME` does not advance within a script or a transaction.",
+		Note:  "It reads the clock on each call.",
+	},
+	{
 		Name:     "smallest integer",
 		Cairn:    "-9223372036854775808 is out of range for the count of `LREM` and the rank of `LPOS`.",
 		Note:     "It is accepted.",
