@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -139,7 +140,12 @@ func (r *inPlace) planner(own engine.Footprint, free int64) *rangePlanner {
 func (r *inPlace) flush(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, setAsideFlushTimeout)
 	defer cancel()
-	if err := r.l.m.Store().Flush(ctx); err != nil {
+	store := r.l.m.Store()
+	err := store.Flush(ctx)
+	if errors.Is(err, context.DeadlineExceeded) {
+		err = cmp.Or(store.Health().Unwritable, err)
+	}
+	if err != nil {
 		return fmt.Errorf("replication: flushing the store for an in-place resync: %w", err)
 	}
 	return nil

@@ -163,9 +163,11 @@ func TestFullReplicaResyncsAfterDeletes(t *testing.T) {
 			Run(t, func(t *testing.T, s *Sim) {
 				h := startTightShard(t, s, 20<<20, "--free-space-reserve", "8mb", "--repl-backlog-size", "100mb")
 				do(t, h.replica, "CONFIG", "SET", "repl-backlog-size", "512kb")
-				for i := range 10 { // slowly enough for the replica to notice the lack of space
-					h.each(count/10, func(key string) []string { return []string{"SET", fmt.Sprint(i, key), h.value(size)} })
-					time.Sleep(time.Second)
+				// The replica stops at half of its reserve. It checks each second, and then flushes every
+				// three, so a faster writer could leave it without the space for that flush.
+				for i := range 20 {
+					h.each(count/20, func(key string) []string { return []string{"SET", fmt.Sprint(i, key), h.value(size)} })
+					time.Sleep(3 * time.Second)
 				}
 				time.Sleep(20 * time.Second)
 				if got := do(t, h.replica, "DBSIZE"); len(got) != 4 || got == fmt.Sprint(count) {
@@ -180,6 +182,26 @@ func TestFullReplicaResyncsAfterDeletes(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A store cannot be set aside with unflushed writes, because its log is discarded.
+func TestResyncWaitsForSpaceToFlush(t *testing.T) {
+	Run(t, func(t *testing.T, s *Sim) {
+		h := startTightShard(t, s, 20<<20, "--free-space-reserve", "1mb", "--repl-backlog-size", "100mb")
+		do(t, h.replica, "CONFIG", "SET", "repl-backlog-size", "512kb")
+		h.write(5<<20, 10000)
+		if v, err := dial(t, h.primary).Pipeline([]string{"SET", "unflushed", h.value(100 << 10)}, []string{"WAIT", "1", "0"}); err != nil || v.Int() != 1 {
+			t.Fatalf("WAIT: got %v, %v", v, err)
+		}
+		h.replica.SetDiskSize(h.replica.DiskUsed() / 2) // so that deleting log frees nothing
+		time.Sleep(2 * time.Second)
+		do(t, h.primary, "FLUSHALL")
+		h.write(1<<20, 10000)
+		time.Sleep(time.Minute)
+		awaitLog(t, "flushing the store for an in-place resync: engine: the disk is full", h.replica)
+		h.replica.SetDiskSize(20 << 20)
+		h.checkEqual()
+	})
 }
 
 // flipValue flips a bit of a key's value in a node's store.
