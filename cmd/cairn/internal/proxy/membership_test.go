@@ -57,7 +57,14 @@ func TestClusterFormsAndIsReset(t *testing.T) {
 	connect(t, nodes[0].Addr()).play("CLUSTER RESET HARD => OK")
 	check(t, testnode.FormCluster(nodes, time.Minute))
 	subscriber.expect(closed)
-	connect(t, p.addr).play("SET a 1 => -CLUSTERDOWN ...another cluster...")
+	// The proxy closes its other links just after the subscriber's, which can fail a request first.
+	poll.Until(t, "the error names the cause", func() bool {
+		reply := connect(t, p.addr).do("SET a 1")
+		if !matches(reply, "-CLUSTERDOWN ...") {
+			t.Fatalf("got %q, want CLUSTERDOWN", reply)
+		}
+		return strings.Contains(reply, "another cluster")
+	})
 }
 
 // TestSeedWithStaleAddress is not parallel, because it replaces the resolver.
