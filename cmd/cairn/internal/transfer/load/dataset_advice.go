@@ -84,8 +84,8 @@ func (l *fileList) advise(name string, format dataset.Options) error {
 }
 
 // AvoidCollisions changes the suggested key and index so that they belong to no other records, and
-// returns the reason for a change, if it needs one. l is nil if there is no target to ask. path is the
-// input's, or "".
+// returns the reason for a change, if it needs one. l is nil if there is no target to ask. path is
+// the input's, or "".
 //
 // The digest of the content makes a prefix unique, and still gives the same file the same keys.
 // Numbered keys always get it, because any two files have the same numbers.
