@@ -252,7 +252,7 @@ endif
 
 # REPORT passes flags, such as "-restart" or "-dir PATH".
 .PHONY: bench-report
-bench-report: ## measure the release build beside its peers, and write the published tables and chart (45 minutes; see bench/README.md)
+bench-report: ## measure the release build beside its peers, and write the published tables and chart (50 minutes; see bench/README.md)
 	$(GO) run ./bench/compare report $(REPORT)
 
 bench-cold: ## benchmark data larger than memory against kvrocks and fio (needs both in PATH, and a memory cgroup)

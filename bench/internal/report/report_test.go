@@ -176,6 +176,13 @@ func checkPublished(t *testing.T, root string) {
 	}
 }
 
+func TestManualShowsTheResults(t *testing.T) {
+	t.Parallel()
+	root, err := testnode.ModuleRoot()
+	must(t, err)
+	checkPublished(t, root)
+}
+
 func TestPublish(t *testing.T) {
 	t.Parallel()
 	r := completeResults(t)
