@@ -31,24 +31,25 @@ type mixPart struct {
 }
 
 // mixParts hold slightly more than five times BaseMemory on each of three shards. Data sets that
-// occupy a single slot are small, which keeps the shards even.
+// occupy a single slot are small, which keeps the shards even. Twice these rates saturate two cores
+// of 2 GHz, which also run the replicas and the shortened periodic tasks.
 var mixParts = []mixPart{
-	{name: "sessions", data: &sessionData, size: 6.5, rate: 300, newOperation: sessions},
-	{name: "prefix", data: &sessionData, size: 6.5, rate: 1.0 / 30, newOperation: prefix, shared: true},
-	{name: "values", data: &valueData, size: 4, rate: 30, newOperation: values},
-	{name: "features", data: &featureData, size: 2, rate: 4, newOperation: features},
-	{name: "profiles", data: &profileData, size: 2, rate: 100, newOperation: profiles},
-	{name: "intersections", data: &setData, size: 0.2, rate: 10, newOperation: intersections, namespaced: true},
-	{name: "timelines", data: &timelineData, size: 0.5, rate: 50, newOperation: timelines},
-	{name: "bitmaps", data: &bitmapData, size: 0.05, rate: 30, newOperation: bitmaps},
-	{name: "scores", data: &leaderboardData, size: 0.1, rate: 30, newOperation: scores},
-	{name: "queue", data: &queueData, size: 0.05, rate: 50, newOperation: queue},
-	{name: "stream", data: &cappedStreamData, size: 1, rate: 30, newOperation: cappedStream},
-	{name: "search", data: &articleData, size: 1, rate: 30, newOperation: articles},
-	{name: "expiry", rate: 10, newOperation: expiringCarts},
-	{name: "ranks", data: &leaderboardData, size: 0.1, rate: 20, newOperation: ranks, namespaced: true},
-	{name: "files", data: &fileData, size: 0.05, rate: 40, newOperation: files, namespaced: true},
-	{name: "limiter", data: &fileData, size: 0.05, rate: 50, newOperation: limiter, namespaced: true, shared: true},
+	{name: "sessions", data: &sessionData, size: 6.5, rate: 150, newOperation: sessions},
+	{name: "prefix", data: &sessionData, size: 6.5, rate: 1.0 / 240, newOperation: prefix, shared: true},
+	{name: "values", data: &valueData, size: 4, rate: 15, newOperation: values},
+	{name: "features", data: &featureData, size: 2, rate: 2, newOperation: features},
+	{name: "profiles", data: &profileData, size: 2, rate: 50, newOperation: profiles},
+	{name: "intersections", data: &setData, size: 0.2, rate: 5, newOperation: intersections, namespaced: true},
+	{name: "timelines", data: &timelineData, size: 0.5, rate: 25, newOperation: timelines},
+	{name: "bitmaps", data: &bitmapData, size: 0.05, rate: 15, newOperation: bitmaps},
+	{name: "scores", data: &leaderboardData, size: 0.1, rate: 15, newOperation: scores},
+	{name: "queue", data: &queueData, size: 0.05, rate: 25, newOperation: queue},
+	{name: "stream", data: &cappedStreamData, size: 1, rate: 15, newOperation: cappedStream},
+	{name: "search", data: &articleData, size: 1, rate: 15, newOperation: articles},
+	{name: "expiry", rate: 5, newOperation: expiringCarts},
+	{name: "ranks", data: &leaderboardData, size: 0.1, rate: 10, newOperation: ranks, namespaced: true},
+	{name: "files", data: &fileData, size: 0.05, rate: 20, newOperation: files, namespaced: true},
+	{name: "limiter", data: &fileData, size: 0.05, rate: 25, newOperation: limiter, namespaced: true, shared: true},
 }
 
 // operationsPerConnection is how often every second client reconnects. The others never do, so
