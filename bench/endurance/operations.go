@@ -83,7 +83,7 @@ func (c *cluster) restart(ctx context.Context) error {
 	if err := c.cairn(ctx, "cluster", "failover", n.Addr(), "--yes"); err != nil {
 		return err
 	}
-	if err := errors.Join(n.Stop(time.Minute), n.Start()); err != nil {
+	if err := errors.Join(n.checkFaults(ctx), n.Stop(time.Minute), n.Start()); err != nil {
 		return err
 	}
 	return harness.Await(ctx, n.Node, func() (bool, error) {
@@ -107,8 +107,9 @@ func (c *cluster) deploy(ctx context.Context) error {
 // replace erases a replica, and replaces it with an empty node at the same address.
 func (c *cluster) replace(ctx context.Context) error {
 	n := c.restarted()
+	faults := n.checkFaults(ctx)
 	if err := errors.Join(n.Stop(time.Minute), os.RemoveAll(n.Dir), os.Mkdir(n.Dir, 0o755), n.Start()); err != nil {
 		return err
 	}
-	return c.cairn(ctx, "cluster", "replace", c.seed(), n.Addr(), "--yes")
+	return errors.Join(faults, c.cairn(ctx, "cluster", "replace", c.seed(), n.Addr(), "--yes"))
 }

@@ -110,14 +110,14 @@ func (r *run) load(ctx context.Context) error {
 }
 
 // endure runs the workloads and the routine operations, and judges the samples.
-func (r *run) endure(ctx context.Context) error {
+func (r *run) endure(parent context.Context) error {
 	log.Printf("running %.0f operations/s for %v; a day lasts %v", r.mix.Rate(), r.duration, r.day)
 	r.start = time.Now()
-	group, ctx := errgroup.WithContext(ctx)
+	group, ctx := errgroup.WithContext(parent)
 	traffic, stopTraffic := context.WithCancel(ctx)
 	defer stopTraffic()
 	group.Go(func() error {
-		r.mix.Run(traffic, func(err error) {
+		r.mix.Run(ctx, traffic, func(err error) {
 			if ctx.Err() == nil {
 				r.fail(err)
 			}
@@ -132,6 +132,7 @@ func (r *run) endure(ctx context.Context) error {
 	if err := group.Wait(); err != nil {
 		return err
 	}
+	r.fail(r.restarted().checkFaults(parent))
 	r.fail(checkTasks(log.Writer(), r.tasks()))
 	r.fail(judge(log.Writer(), r.samples, r.cycle(), r.mix.Rate()))
 	return nil

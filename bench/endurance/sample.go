@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"io/fs"
@@ -43,6 +44,25 @@ var faults = []string{
 	"cairn_scrub_different_slots", "cairn_rollbacks", "cairn_log_holds_revoked_total",
 	"cairn_search_indexing_failures", "cairn_search_rebuilds_total",
 	"cairn_backup_conflict", "cairn_backup_cleanup_failing", `cairn_backup_state{state="hole"}`,
+}
+
+func (m metrics) faults(node string) (err error) {
+	for _, name := range faults {
+		if value, ok := m[name]; !ok || value != 0 {
+			err = errors.Join(err, fmt.Errorf("%s: %s is not 0", node, name))
+		}
+	}
+	return err
+}
+
+// checkFaults is for the node that is not sampled. It must precede each stop, which resets the
+// metrics.
+func (p *process) checkFaults(ctx context.Context) error {
+	m, err := p.scrape(ctx)
+	if err != nil {
+		return err
+	}
+	return m.faults(p.name)
 }
 
 // record takes and saves samples for the duration of the run.
@@ -87,11 +107,7 @@ func (r *run) takeSample(ctx context.Context) (s sample, err error) {
 		if err != nil {
 			return s, err
 		}
-		for _, name := range faults {
-			if value, ok := m[name]; !ok || value != 0 {
-				r.fail(fmt.Errorf("%s: %s is not 0", n.name, name))
-			}
-		}
+		r.fail(m.faults(n.name))
 		s.Sources[n.name] = m
 	}
 	return s, nil

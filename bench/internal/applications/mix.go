@@ -89,8 +89,7 @@ func (m *Mix) Load(ctx context.Context) error {
 			continue
 		}
 		group.Go(func() error {
-			return m.withClient(p, 0, func(c *client) {
-				defer c.conn.CloseOnDone(ctx)()
+			return m.withClient(ctx, p, 0, func(c *client) {
 				for from := 0; from < m.items(p) && c.err == nil; from += p.data.batch {
 					p.data.load(c, from, from+p.data.batch)
 				}
@@ -100,16 +99,16 @@ func (m *Mix) Load(ctx context.Context) error {
 	return group.Wait()
 }
 
-// Run sends operations until ctx is done, and waits for their replies. A workload ends at its first
-// error, after which its data is unpredictable; Run passes the error to report and continues with
-// the others.
-func (m *Mix) Run(ctx context.Context, report func(error)) {
+// Run starts operations until traffic is done, and waits for them. Canceling ctx, from which
+// traffic must derive, also interrupts them. A workload ends at its first error, after which its
+// data is unpredictable; Run reports the error and continues with the others.
+func (m *Mix) Run(ctx, traffic context.Context, report func(error)) {
 	var wg sync.WaitGroup
 	for _, p := range mixParts {
-		group, ctx := errgroup.WithContext(ctx)
+		group, traffic := errgroup.WithContext(traffic)
 		op := p.newOperation(m.items(p))
 		for number := range clients {
-			group.Go(func() error { return m.runClient(ctx, p, number, op) })
+			group.Go(func() error { return m.runClient(ctx, traffic, p, number, op) })
 		}
 		wg.Go(func() {
 			if err := group.Wait(); err != nil {
@@ -122,20 +121,20 @@ func (m *Mix) Run(ctx context.Context, report func(error)) {
 
 // runClient skips the operations that it misses during a pause, because a burst would distort the
 // servers' memory use.
-func (m *Mix) runClient(ctx context.Context, p mixPart, number int, op operation) (err error) {
+func (m *Mix) runClient(ctx, traffic context.Context, p mixPart, number int, op operation) (err error) {
 	gap := time.Duration(float64(time.Second) / (p.rate * m.Speed))
-	wake.Sleep(ctx, time.Duration(number)*gap)
+	wake.Sleep(traffic, time.Duration(number)*gap)
 	tick := time.NewTicker(clients * gap)
 	defer tick.Stop()
-	for err == nil && ctx.Err() == nil {
-		err = m.withClient(p, number, func(c *client) {
-			for i := 0; ctx.Err() == nil && (number%2 == 0 || i < operationsPerConnection); i++ {
+	for err == nil && traffic.Err() == nil {
+		err = m.withClient(ctx, p, number, func(c *client) {
+			for i := 0; traffic.Err() == nil && (number%2 == 0 || i < operationsPerConnection); i++ {
 				if op(c); c.err != nil {
 					return
 				}
 				m.Completed.Add(1)
 				select {
-				case <-ctx.Done():
+				case <-traffic.Done():
 				case <-tick.C:
 				}
 			}
@@ -145,12 +144,13 @@ func (m *Mix) runClient(ctx context.Context, p mixPart, number int, op operation
 }
 
 // withClient calls fn with a new connection, and returns the client's error.
-func (m *Mix) withClient(p mixPart, number int, fn func(*client)) error {
+func (m *Mix) withClient(ctx context.Context, p mixPart, number int, fn func(*client)) error {
 	conn, err := wire.Dial(m.Addr)
 	if err != nil {
 		return fmt.Errorf("workload %s: %w", p.name, err)
 	}
 	defer conn.Close()
+	defer conn.CloseOnDone(ctx)()
 	conn.Timeout = 2 * time.Minute
 	c := &client{number: number, rng: rand.New(rand.NewPCG(rand.Uint64(), 0)), conn: conn, in: conn.Reader(), proxied: true}
 	if p.namespaced {

@@ -1,7 +1,10 @@
 package applications
 
 import (
+	"context"
+	"net"
 	"testing"
+	"time"
 
 	"github.com/cairndb/cairn/tools/testnode"
 )
@@ -17,7 +20,7 @@ func TestMix(t *testing.T) {
 	}
 	for _, p := range mixParts {
 		op := p.newOperation(m.items(p))
-		err := m.withClient(p, 0, func(c *client) {
+		err := m.withClient(t.Context(), p, 0, func(c *client) {
 			for range 20 {
 				op(c)
 			}
@@ -25,5 +28,34 @@ func TestMix(t *testing.T) {
 		if err != nil {
 			t.Error(err)
 		}
+	}
+}
+
+// A scan of all keys takes minutes, so cancellation must not wait for the operations.
+func TestMixIsInterrupted(t *testing.T) {
+	t.Parallel()
+	silent, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer silent.Close()
+	ctx, cancel := context.WithCancel(t.Context())
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		(&Mix{Addr: silent.Addr().String(), Scale: 0.001, Speed: 1}).Run(ctx, ctx, func(error) {})
+	}()
+	conn, err := silent.Accept()
+	if err == nil {
+		defer conn.Close()
+		_, err = conn.Read(make([]byte, 1))
+	}
+	if cancel(); err != nil {
+		t.Fatal(err)
+	}
+	select {
+	case <-done:
+	case <-time.After(time.Minute):
+		t.Fatal("Run still waits for a reply")
 	}
 }
