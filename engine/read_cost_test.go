@@ -202,7 +202,17 @@ func TestScanOfNamesReadsNoValues(t *testing.T) {
 		}
 	}
 	check(ScanFilter{NamesOnly: true}, n, 0)
-	check(ScanFilter{Match: func(name []byte) bool { return string(name) == "7" }}, 1, 4)
+	one := func(name []byte) bool { return string(name) == "7" }
+	check(ScanFilter{Match: one}, 1, 4)
+	inTxn(t, c.Store, 0, func(tx *Txn) error {
+		got, before := 0, c.blobReads.Load()
+		all := SurveyRange{To: keys.CursorEnd, MaxKeys: 2 * n, MaxBytes: 1 << 30}
+		_, examined, err := tx.SurveyMatching(all, one, func(*SurveyedKey) { got++ })
+		if reads := c.blobReads.Load() - before; err != nil || got != 1 || examined != n || reads > 4 {
+			t.Errorf("survey: got %d of %d keys with %d reads (%v), want 1 of %d with at most 4", got, examined, reads, err, n)
+		}
+		return nil
+	})
 	now.Add(2*day + 1)
 	check(ScanFilter{NamesOnly: true}, n-2, 8)
 	k := key("0")

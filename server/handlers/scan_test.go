@@ -2,8 +2,11 @@ package handlers
 
 import (
 	"fmt"
+	"strconv"
+	"strings"
 	"testing"
 
+	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/server/internal/commandtest"
 )
 
@@ -33,6 +36,23 @@ func TestListpacksAreScannedInOneCall(t *testing.T) {
 		reply := c.Do(kind.scan, key, "0", "COUNT", "10").Elems
 		if reply[0].Text != "0" || len(reply[1].Elems) != n*kind.parts {
 			t.Errorf("%s: cursor %s with %d of %d elements", key, reply[0].Text, len(reply[1].Elems)/kind.parts, n)
+		}
+	}
+}
+
+// A step ends early once it has read 2 MiB, so its end shows whether it has read the other values.
+func TestSurveyReadsOnlyMatchingValues(t *testing.T) {
+	t.Parallel()
+	const n = 900
+	c := commandtest.Connect(t, commandtest.StartNode(t, commands))
+	for i := range n {
+		c.Do("SET", strconv.Itoa(i), strings.Repeat("v", 4000))
+	}
+	for pattern, complete := range map[string]bool{"*": false, "7": true} {
+		v := c.Do("CAIRN.KEYS", "SCAN", "0", strconv.FormatUint(keys.CursorEnd, 10), "MATCH", pattern)
+		next, examined, found := v.Elems[1].Int(), v.Elems[3].Int(), len(v.Elems[11].Elems)
+		if (next == int64(keys.CursorEnd)) != complete || complete && (examined != n || found != 1) {
+			t.Errorf("MATCH %s: got %d of %d keys and cursor %d", pattern, found, examined, next)
 		}
 	}
 }

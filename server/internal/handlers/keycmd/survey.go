@@ -156,23 +156,21 @@ func (s *step) selects(k *engine.SurveyedKey) bool {
 	return true
 }
 
-// run calls fn for each key of the step, selected or not. If it fails, it has replied.
-func (s *step) run(fn func(*engine.SurveyedKey)) bool {
+// run calls fn for each key of the step, selected or not, unless match is set and rejects its name.
+// If it fails, it has replied.
+func (s *step) run(match func(name []byte) bool, fn func(*engine.SurveyedKey)) bool {
 	c := s.c
 	var refusal string
 	if s.To, s.migratingTo, refusal = s.route(); refusal != "" {
 		c.Out.Error(refusal)
 		return false
 	}
-	var err error
-	s.next, err = c.Txn.Survey(s.SurveyRange, func(k *engine.SurveyedKey) {
-		s.examined++
-		fn(k)
-	})
+	next, examined, err := c.Txn.SurveyMatching(s.SurveyRange, match, fn)
 	if err != nil {
 		c.Fail(err)
 		return false
 	}
+	s.next, s.examined = next, int64(examined)
 	if to, target, refusal := s.route(); refusal != "" || to < s.next || target != s.migratingTo {
 		c.Out.Error(resp.ErrSlotMoving)
 		return false

@@ -84,7 +84,11 @@ func surveyScan(c *command.Ctx) {
 	found := keyList{out: resp.Writer{Meter: c.Txn}}
 	var payload []byte
 	var failure error
-	ok = s.run(func(k *engine.SurveyedKey) {
+	var match func(name []byte) bool
+	if s.pattern != nil {
+		match = s.pattern.Match
+	}
+	ok = s.run(match, func(k *engine.SurveyedKey) {
 		if !s.selects(k) {
 			return
 		}
@@ -166,7 +170,7 @@ func surveyUsage(c *command.Ctx) {
 	var largeBytes int64
 	var large, examples keyList
 	groups := map[string]*keySum{}
-	ok = s.run(func(k *engine.SurveyedKey) {
+	ok = s.run(nil, func(k *engine.SurveyedKey) {
 		isLarge := k.Bytes >= largeKeyBytes
 		if isLarge {
 			largeBytes += k.Bytes
