@@ -40,6 +40,7 @@ type side struct {
 type request struct {
 	key   string
 	args  []string
+	to    wire.Hop // the node of the latest attempt
 	reply wire.Value
 	// allowance, if set, limits the size of the reply.
 	allowance *allowance
@@ -173,84 +174,88 @@ func (c *client) must(addr string, db int, args ...string) (wire.Value, error) {
 	return v, err
 }
 
-// do pipelines requests to the owners of their keys, on all nodes in parallel, and then repeats the
-// rejected ones in order. In a database that the side does not have, every reply is null.
+// do pipelines requests to the owners of their keys, and repeats the rejected ones. A lost
+// connection is permanent; see client. In a database that the side does not have, every reply is
+// null.
 func (c *client) do(db int, requests []*request) error {
-	byNode := map[string][]*request{}
-	for _, r := range requests {
-		addr := c.owner(r.key)
-		byNode[addr] = append(byNode[addr], r)
-	}
-	var group errgroup.Group
-	for addr, requests := range byNode {
-		group.Go(c.attempt(wire.Hop{Addr: addr}, db, requests...))
-	}
-	if err := group.Wait(); err != nil {
-		return err
-	}
-	for _, r := range requests {
-		if outcome := remote.Classify(r.reply.Err()); outcome == remote.Transient || outcome == remote.Blocked {
-			if err := c.repeat(db, r); err != nil {
-				return err
-			}
+	router := remote.Client{RetryFor: retryTimeout, NoRedirect: true}
+	_, err := router.Do(c.ctx, "", remote.Idempotent, func(wire.Hop) (v wire.Value, err error) {
+		if requests, err = c.attempt(db, requests); len(requests) > 0 {
+			v = requests[0].reply
 		}
-	}
-	return nil
-}
-
-// repeat sends a request until a node serves it. A lost connection is permanent; see client.
-func (c *client) repeat(db int, r *request) error {
-	router := remote.Client{RetryFor: retryTimeout}
-	addr := c.owner(r.key)
-	_, err := router.Do(c.ctx, addr, remote.Idempotent, func(to wire.Hop) (wire.Value, error) {
-		addr = to.Addr
-		err := c.attempt(to, db, r)()
-		if err == nil && r.reply.Code() == "MOVED" {
-			_, err = c.refresh()
-		}
-		return r.reply, remote.Permanent(err)
+		return v, remote.Permanent(err)
 	})
 	if remote.Classify(err) != remote.Final && c.ctx.Err() == nil { // retryTimeout has elapsed
-		return c.rejection(addr, r)
+		return c.rejection(requests[0])
 	}
 	return err
 }
 
-func (c *client) rejection(addr string, r *request) error {
-	return c.failure(addr, replyError(r.args[0]+" "+excerpt(r.key), r.reply))
+// attempt sends requests to the owners of their keys, and follows one redirection of each. It
+// returns those that need another attempt.
+func (c *client) attempt(db int, requests []*request) (rejected []*request, err error) {
+	for _, r := range requests {
+		r.to = wire.Hop{Addr: c.layout.Load().owner(slotOf(r.key))}
+	}
+	if err := c.dispatch(db, requests); err != nil {
+		return nil, err
+	}
+	var redirected []*request
+	moved := false
+	for _, r := range requests {
+		if to, ok := r.reply.Redirect(r.to.Addr); ok {
+			r.to, redirected, moved = to, append(redirected, r), moved || !to.Ask
+		}
+	}
+	if err = c.dispatch(db, redirected); err == nil && moved {
+		_, err = c.refresh()
+	}
+	if err != nil {
+		return nil, err
+	}
+	for _, r := range requests {
+		switch outcome := remote.Classify(r.reply.Err()); {
+		case (slices.Contains(fatalErrors, r.reply.Code()) || isUnknownCommand(r.reply)) && !optional(r.args[0], r.reply):
+			return nil, c.rejection(r)
+		case outcome == remote.Transient, outcome == remote.Blocked:
+			rejected = append(rejected, r)
+		}
+	}
+	return rejected, nil
 }
 
-func (c *client) owner(key string) string { return c.layout.Load().owner(slotOf(key)) }
+func (c *client) rejection(r *request) error {
+	return c.failure(r.to.Addr, replyError(r.args[0]+" "+excerpt(r.key), r.reply))
+}
 
 func slotOf(key string) int { return int(keys.Slot([]byte(key))) }
 
-// attempt connects to a node, and returns a function that sends the requests once. The functions
-// for different nodes may run concurrently.
-func (c *client) attempt(to wire.Hop, db int, requests ...*request) func() error {
-	cn, err := c.conn(to.Addr, db)
-	return func() error {
-		if errors.Is(err, errNoDatabase) {
-			for _, r := range requests {
-				r.reply = wire.Value{Kind: '_', Null: true}
+// dispatch sends each request once, on all nodes in parallel.
+func (c *client) dispatch(db int, requests []*request) error {
+	byNode := map[string][]*request{}
+	for _, r := range requests {
+		byNode[r.to.Addr] = append(byNode[r.to.Addr], r)
+	}
+	var group errgroup.Group
+	for addr, requests := range byNode {
+		cn, err := c.conn(addr, db)
+		group.Go(func() error {
+			if errors.Is(err, errNoDatabase) {
+				for _, r := range requests {
+					r.reply = wire.Value{Kind: '_', Null: true}
+				}
+				return nil
+			}
+			if err != nil {
+				return err
+			}
+			if err := cn.pipeline(requests); err != nil {
+				return c.failure(addr, err)
 			}
 			return nil
-		}
-		if err != nil {
-			return err
-		}
-		if _, err = cn.Asking(to); err == nil {
-			err = cn.pipeline(requests)
-		}
-		if err != nil {
-			return c.failure(to.Addr, err)
-		}
-		for _, r := range requests {
-			if (slices.Contains(fatalErrors, r.reply.Code()) || isUnknownCommand(r.reply)) && !optional(r.args[0], r.reply) {
-				return c.rejection(to.Addr, r)
-			}
-		}
-		return nil
+		})
 	}
+	return group.Wait()
 }
 
 // pipeline writes and reads concurrently, because a server may stop reading until its large
@@ -276,6 +281,12 @@ func (cn *conn) pipeline(requests []*request) error {
 
 func (cn *conn) send(requests []*request) error {
 	for _, r := range requests {
+		// Unlike a write, a read can be pipelined behind an ASKING that may be rejected.
+		if r.to.Ask {
+			if err := cn.Send("ASKING"); err != nil {
+				return err
+			}
+		}
 		if err := cn.Send(r.args...); err != nil {
 			return err
 		}
@@ -285,6 +296,13 @@ func (cn *conn) send(requests []*request) error {
 
 func (cn *conn) receive(requests []*request) (err error) {
 	for _, r := range requests {
+		if r.to.Ask {
+			if v, err := cn.Receive(); err != nil {
+				return err
+			} else if v.IsError() {
+				return replyError("ASKING", v)
+			}
+		}
 		if r.reply, err = cn.receiveWithin(r.allowance); err != nil {
 			return err
 		}

@@ -1,6 +1,7 @@
 package compare
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strconv"
@@ -65,13 +66,15 @@ func (c *client) importers(l *layout) (map[string]*slotSet, error) {
 		if err != nil {
 			return nil, err
 		}
-		addrs, migrating := map[string]string{}, map[int]string{}
+		addrs, migrating := map[string]nodeAddress{}, map[int]string{}
+		byHostname := false // whether the cluster announces its nodes to clients that way
 		for line := range strings.Lines(v.Text) {
 			fields := strings.Fields(line)
 			if len(fields) < 2 {
 				continue
 			}
-			addrs[fields[0]], _, _ = strings.Cut(fields[1], "@")
+			a := parseNodeAddress(fields[1])
+			addrs[fields[0]], byHostname = a, byHostname || a.named == owner
 			for _, field := range fields[2:] {
 				number, id, ok := strings.Cut(strings.Trim(field, "[]"), "->-")
 				if slot, err := strconv.ParseUint(number, 10, 14); ok && err == nil {
@@ -80,10 +83,14 @@ func (c *client) importers(l *layout) (map[string]*slotSet, error) {
 			}
 		}
 		for slot, id := range migrating {
-			if addrs[id] == "" {
+			addr := addrs[id].numeric
+			if addr == "" {
 				return nil, c.failure(owner, fmt.Errorf("slot %d is migrating to an unknown node", slot))
 			}
-			addr := wire.NodeAddr(addrs[id], owner)
+			if byHostname {
+				addr = cmp.Or(addrs[id].named, addr)
+			}
+			addr = wire.NodeAddr(addr, owner)
 			if importers[addr] == nil {
 				importers[addr] = new(slotSet)
 			}
@@ -91,6 +98,19 @@ func (c *client) importers(l *layout) (map[string]*slotSet, error) {
 		}
 	}
 	return importers, nil
+}
+
+// nodeAddress is a node's client port with its IP address, and with its hostname if it has one.
+type nodeAddress struct{ numeric, named string }
+
+// parseNodeAddress parses "ip:port@bus-port[,hostname[,name=value]...]" from CLUSTER NODES.
+func parseNodeAddress(field string) (a nodeAddress) {
+	parts := strings.Split(field, ",")
+	a.numeric, _, _ = strings.Cut(parts[0], "@")
+	if colon := strings.LastIndexByte(a.numeric, ':'); colon >= 0 && len(parts) > 1 && parts[1] != "" {
+		a.named = parts[1] + a.numeric[colon:]
+	}
+	return a
 }
 
 // keyCounts returns the number of keys in each of a node's non-empty databases.

@@ -4,7 +4,10 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
+	"maps"
 	"net"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -13,6 +16,7 @@ import (
 	"time"
 
 	"github.com/cairndb/cairn/server/wire"
+	"github.com/cairndb/cairn/tools/poll"
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
@@ -194,14 +198,7 @@ func TestSlotMoves(t *testing.T) {
 
 func testSlotMoves(t *testing.T, nodes []*testnode.Node) {
 	first, last, single := nodes[0], nodes[1], testnode.StartCairn(t)
-	var ids [2]string
-	for i, n := range nodes {
-		v, err := n.Do("CLUSTER", "MYID")
-		if err != nil {
-			t.Fatal(err)
-		}
-		ids[i] = v.Text
-	}
+	ids := [2]string{nodeID(t, first), nodeID(t, last)}
 	exec(t, first, "SET {b} same")
 	exec(t, last, "MSET {a}1 v {a}2 v {a}3 same; SET {d} same")
 	exec(t, single, "MSET {a}1 other {a}2 other {a}3 same {b} same {d} same")
@@ -244,5 +241,89 @@ func testSlotMoves(t *testing.T, nodes []*testnode.Node) {
 	result, err := Run(t.Context(), during(last.Kill), server(single), opts)
 	if err == nil || !strings.Contains(err.Error(), last.Addr()) || result.Equal() {
 		t.Errorf("with a dead shard: %s, error %v", result, err)
+	}
+}
+
+// TestRedirectionsArePipelined checks that a node gets a batch once. A request that returned to the
+// redirecting node would fail if that node were shutting down.
+func TestRedirectionsArePipelined(t *testing.T) {
+	testnode.Parallel(t)
+	nodes := testnode.StartCluster(t, 2)
+	target, source := nodes[0], nodes[1]
+	var mu sync.Mutex
+	writes := map[string]int{}
+	c := newClient(t.Context(), &side{Server: before(target, "GET", func(addr string) {
+		mu.Lock()
+		defer mu.Unlock()
+		writes[addr]++
+	})})
+	defer c.close()
+	if _, err := c.refresh(); err != nil {
+		t.Fatal(err)
+	}
+	const n = 20
+	check := func(stage string, want map[string]int) {
+		t.Helper()
+		clear(writes)
+		var requests []*request
+		for key := range strings.FieldsSeq(series(" {a}%d", n)) {
+			requests = append(requests, &request{key: key, args: command{"GET", key}})
+		}
+		if err := c.do(0, requests); err != nil {
+			t.Fatal(err)
+		}
+		for _, r := range requests {
+			if r.reply.Text != r.key {
+				t.Errorf("%s: got %q for %s", stage, r.reply.Text, r.key)
+			}
+		}
+		if !maps.Equal(writes, want) {
+			t.Errorf("%s: got these round trips: %v, want %v", stage, writes, want)
+		}
+	}
+	setSlot := "CLUSTER SETSLOT " + strconv.Itoa(slotOf("{a}"))
+	exec(t, source, series("SET {a}%[1]d {a}%[1]d;", n))
+	exec(t, target, setSlot+" IMPORTING "+nodeID(t, source))
+	exec(t, source, setSlot+" MIGRATING "+nodeID(t, target)+";"+series("MIGRATE 127.0.0.1 "+strconv.Itoa(target.Port)+" {a}%d 0 30000;", n))
+	check("ASK", map[string]int{source.Addr(): 1, target.Addr(): 1})
+	exec(t, target, setSlot+" NODE "+nodeID(t, target))
+	exec(t, source, setSlot+" NODE "+nodeID(t, target))
+	check("MOVED", map[string]int{source.Addr(): 1, target.Addr(): 1})
+	check("after MOVED", map[string]int{target.Addr(): 1})
+}
+
+func nodeID(t *testing.T, n *testnode.Node) string {
+	t.Helper()
+	v, err := n.Do("CLUSTER", "MYID")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return v.Text
+}
+
+// With TLS or NAT, a node that announces a hostname may be unreachable by its IP address.
+func TestImporterIsReachedByHostname(t *testing.T) {
+	testnode.Parallel(t)
+	nodes := testnode.StartCluster(t, 2, "--cluster-announce-hostname", "localhost")
+	target, source := nodes[0], nodes[1]
+	setSlot := "CLUSTER SETSLOT " + strconv.Itoa(slotOf("{a}"))
+	exec(t, target, setSlot+" IMPORTING "+nodeID(t, source))
+	exec(t, source, setSlot+" MIGRATING "+nodeID(t, target))
+	c := newClient(t.Context(), &side{Server: server(source)})
+	defer c.close()
+	for endpoint, host := range map[string]string{"ip": "127.0.0.1", "hostname": "localhost"} {
+		exec(t, source, "CONFIG SET cluster-preferred-endpoint-type "+endpoint)
+		want := net.JoinHostPort(host, strconv.Itoa(target.Port))
+		poll.Succeeds(t, time.Minute, func() error {
+			l, err := c.refresh()
+			if err != nil {
+				return err
+			}
+			importers, err := c.importers(l)
+			if err == nil && (len(importers) != 1 || importers[want] == nil) {
+				return fmt.Errorf("got %v, want %s", slices.Collect(maps.Keys(importers)), want)
+			}
+			return err
+		})
 	}
 }
