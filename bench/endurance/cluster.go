@@ -26,7 +26,7 @@ const (
 	volumeBytes = 2560 << 20
 
 	snapshotHours = "24"
-	scrubHours    = "48"
+	scrubHours    = "96"
 )
 
 // process is a node or the proxy.

@@ -23,7 +23,7 @@ func (r *run) tasks() []task {
 		{"prunes that deleted store files", countLogged(`backup: pruned expired objects.* bytes=[1-9]`, r.nodes...), max(days-5, 0) / 2},
 	}
 	for _, n := range r.permanent() {
-		tasks = append(tasks, task{"complete scrubs of " + n.name, countLogged(`scrub: ended.* uncompared_slots=0`, n), days / 6})
+		tasks = append(tasks, task{"complete scrubs of " + n.name, countLogged(`scrub: ended.* uncompared_slots=0`, n), days / 10})
 	}
 	first, last := r.samples[0], r.samples[len(r.samples)-1]
 	for _, counter := range [][2]string{
