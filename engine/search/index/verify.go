@@ -181,8 +181,9 @@ func (f *follower) scan(ix *index, p *pass) error {
 	if p.cursor = max(p.cursor, keys.Cursor(slot, 0)); p.bySlot {
 		only = int(slot)
 	}
-	next, err := f.store.Scan(f.txn(0), ix.physical, p.cursor, scanKeys, only, func(key []byte, _ engine.Record) {
-		if ix.schema.Covers(key) && p.slots.Contains(uint32(keys.Slot(key))) {
+	covered := engine.ScanFilter{Match: ix.schema.Covers}
+	next, err := f.store.ScanFiltered(f.txn(0), ix.physical, p.cursor, scanKeys, only, covered, func(key []byte, _ engine.Record) {
+		if p.slots.Contains(uint32(keys.Slot(key))) {
 			p.pending = append(p.pending, string(key))
 		}
 	})

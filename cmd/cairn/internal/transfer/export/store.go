@@ -62,10 +62,11 @@ func (s *sink) database(ctx context.Context, shard Shard, db int) (err error) {
 		}
 		return s.emit(r)
 	}
+	filter := engine.ScanFilter{Match: pattern.Match}
 	var names []string
 	for cursor := uint64(0); ctx.Err() == nil; names = names[:0] {
-		cursor, err = shard.Store.Scan(nil, shard.Store.DB(db), cursor, batch, -1, func(name []byte, rec engine.Record) {
-			if pattern.Match(name) && !keys.IsStaging(name) && (shard.Slots == nil || shard.Slots.Has(keys.Slot(name))) &&
+		cursor, err = shard.Store.ScanFiltered(nil, shard.Store.DB(db), cursor, batch, -1, filter, func(name []byte, rec engine.Record) {
+			if !keys.IsStaging(name) && (shard.Slots == nil || shard.Slots.Has(keys.Slot(name))) &&
 				!s.skips(string(name), types.TypeName(rec.Type)) {
 				names = append(names, string(name))
 			}
