@@ -190,6 +190,8 @@ func TestResyncWaitsForSpaceToFlush(t *testing.T) {
 		h := startTightShard(t, s, 20<<20, "--free-space-reserve", "1mb", "--repl-backlog-size", "100mb")
 		do(t, h.replica, "CONFIG", "SET", "repl-backlog-size", "512kb")
 		h.write(5<<20, 10000)
+		time.Sleep(5 * time.Second)
+		do(t, h.replica, "SAVE") // otherwise the next write can be the one that triggers a flush
 		if v, err := dial(t, h.primary).Pipeline([]string{"SET", "unflushed", h.value(100 << 10)}, []string{"WAIT", "1", "0"}); err != nil || v.Int() != 1 {
 			t.Fatalf("WAIT: got %v, %v", v, err)
 		}
