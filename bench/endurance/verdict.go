@@ -19,6 +19,8 @@ const (
 	minSamples = 10
 	// minRate is the share of the intended operations that each cycle must complete.
 	minRate = 0.9
+	// minLiveData is the share of the first judged cycle's live data that the last one must have.
+	minLiveData = 0.99
 
 	mib = 1 << 20
 )
@@ -161,6 +163,14 @@ func judge(out io.Writer, samples []sample, cycle time.Duration, rate float64) e
 		slow = fmt.Errorf("%w: below %.0f", errInconclusive, minRate*rate)
 	}
 	row("operations per second", rates, slow)
+	total := each(cycles, func(c []sample) float64 {
+		return harness.Median(each(c, func(s sample) float64 { return s.sum("node", dataBytes) / mib }))
+	})
+	var shrinks error
+	if total[len(total)-1] < minLiveData*total[0] {
+		shrinks = fmt.Errorf("%w: it shrinks, which can hide growth", errInconclusive)
+	}
+	row("total live data, MiB", total, shrinks)
 	for _, s := range allSeries(cycles) {
 		var problem error
 		if slices.ContainsFunc(s.levels, math.IsNaN) {

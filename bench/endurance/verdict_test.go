@@ -81,6 +81,7 @@ func TestVerdicts(t *testing.T) {
 		"node0 goroutines: does not":               func(s *sample, m float64) { s.Sources["node0"]["go_goroutines"] = 100 + math.Floor(m/12) },
 		"proxy goroutines: inconclusive":           func(s *sample, _ float64) { delete(s.Sources["proxy"], "go_goroutines") },
 		"operations per second: inconclusive":      func(s *sample, m float64) { s.Operations = testRate * 60 * min(m, 70) },
+		"total live data, MiB: inconclusive":       func(s *sample, m float64) { s.Sources["node0"][dataBytes] *= 1 - m/500 },
 		"inconclusive: the run is too short":       func(s *sample, _ float64) { s.Seconds *= 71.0 / 75 },
 		"inconclusive: a cycle has fewer":          func(s *sample, _ float64) { s.Seconds *= 10 },
 	} {
