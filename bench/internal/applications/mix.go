@@ -24,6 +24,9 @@ type mixPart struct {
 	// size is the scale of the data set, and rate the operations per second.
 	size, rate   float64
 	newOperation func(n int) operation
+	// reloads is how often Load overwrites the data. This starts the stores with their usual share
+	// of garbage, which the operations would need most of a run to produce.
+	reloads int
 	// shared data is loaded by an earlier part.
 	shared bool
 	// namespaced parts have requests that span slots, or the key names of another part.
@@ -34,22 +37,22 @@ type mixPart struct {
 // occupy a single slot are small, which keeps the shards even. Twice these rates saturate two cores
 // of 2 GHz, which also run the replicas and the shortened periodic tasks.
 var mixParts = []mixPart{
-	{name: "sessions", data: &sessionData, size: 6.5, rate: 150, newOperation: sessions},
+	{name: "sessions", data: &sessionData, size: 6.5, rate: 75, newOperation: sessions},
 	{name: "prefix", data: &sessionData, size: 6.5, rate: 1.0 / 240, newOperation: prefix, shared: true},
-	{name: "values", data: &valueData, size: 4, rate: 15, newOperation: values},
-	{name: "features", data: &featureData, size: 2, rate: 2, newOperation: features},
-	{name: "profiles", data: &profileData, size: 2, rate: 50, newOperation: profiles},
-	{name: "intersections", data: &setData, size: 0.2, rate: 5, newOperation: intersections, namespaced: true},
-	{name: "timelines", data: &timelineData, size: 0.5, rate: 25, newOperation: timelines},
-	{name: "bitmaps", data: &bitmapData, size: 0.05, rate: 15, newOperation: bitmaps},
-	{name: "scores", data: &leaderboardData, size: 0.1, rate: 15, newOperation: scores},
-	{name: "queue", data: &queueData, size: 0.05, rate: 25, newOperation: queue},
-	{name: "stream", data: &cappedStreamData, size: 1, rate: 15, newOperation: cappedStream},
-	{name: "search", data: &articleData, size: 1, rate: 15, newOperation: articles},
+	{name: "values", data: &valueData, size: 4, rate: 10, newOperation: values, reloads: 2},
+	{name: "features", data: &featureData, size: 2, rate: 1, newOperation: features},
+	{name: "profiles", data: &profileData, size: 2, rate: 25, newOperation: profiles},
+	{name: "intersections", data: &setData, size: 0.2, rate: 2, newOperation: intersections, namespaced: true},
+	{name: "timelines", data: &timelineData, size: 0.5, rate: 12, newOperation: timelines},
+	{name: "bitmaps", data: &bitmapData, size: 0.05, rate: 8, newOperation: bitmaps},
+	{name: "scores", data: &leaderboardData, size: 0.1, rate: 8, newOperation: scores},
+	{name: "queue", data: &queueData, size: 0.05, rate: 12, newOperation: queue},
+	{name: "stream", data: &cappedStreamData, size: 1, rate: 10, newOperation: cappedStream},
+	{name: "search", data: &articleData, size: 1, rate: 10, newOperation: articles},
 	{name: "expiry", rate: 5, newOperation: expiringCarts},
-	{name: "ranks", data: &leaderboardData, size: 0.1, rate: 10, newOperation: ranks, namespaced: true},
-	{name: "files", data: &fileData, size: 0.05, rate: 20, newOperation: files, namespaced: true},
-	{name: "limiter", data: &fileData, size: 0.05, rate: 25, newOperation: limiter, namespaced: true, shared: true},
+	{name: "ranks", data: &leaderboardData, size: 0.1, rate: 5, newOperation: ranks, namespaced: true},
+	{name: "files", data: &fileData, size: 0.05, rate: 10, newOperation: files, namespaced: true},
+	{name: "limiter", data: &fileData, size: 0.05, rate: 12, newOperation: limiter, namespaced: true, shared: true},
 }
 
 // operationsPerConnection is how often every second client reconnects. The others never do, so
@@ -90,8 +93,10 @@ func (m *Mix) Load(ctx context.Context) error {
 		}
 		group.Go(func() error {
 			return m.withClient(ctx, p, 0, func(c *client) {
-				for from := 0; from < m.items(p) && c.err == nil; from += p.data.batch {
-					p.data.load(c, from, from+p.data.batch)
+				for range 1 + p.reloads {
+					for from := 0; from < m.items(p) && c.err == nil; from += p.data.batch {
+						p.data.load(c, from, from+p.data.batch)
+					}
 				}
 			})
 		})
