@@ -72,7 +72,8 @@ func TestSeedWithStaleAddress(t *testing.T) {
 	testnode.NeedAddress(t, "127.0.0.2")
 	names, system := testnode.NewDNSServer(t), net.DefaultResolver
 	net.DefaultResolver = &net.Resolver{PreferGo: true, Dial: func(ctx context.Context, _, _ string) (net.Conn, error) {
-		return new(net.Dialer).DialContext(ctx, "udp", names.Addr)
+		// An abandoned lookup can outlive the test, so it must not read net.DefaultResolver.
+		return (&net.Dialer{Resolver: system}).DialContext(ctx, "udp", names.Addr)
 	}}
 	t.Cleanup(func() { net.DefaultResolver = system })
 	ours, theirs := testnode.StartCluster(t, 1)[0], testnode.StartCluster(t, 1)[0]
