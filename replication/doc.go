@@ -123,5 +123,5 @@
 //	2 verify   read all files of the store; answered by S
 //	3 hold     hold the log at from or, if that is 0 or gone, at its end; answered by S
 //	4 copy     the slots from..to, where 16384 is the store-wide data; answered by C, E and S
-//	5 log      the offsets from..to; answered by L
+//	5 log      the offsets from..to, which must not be empty; answered by L
 package replication

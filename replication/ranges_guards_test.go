@@ -12,6 +12,7 @@ import (
 
 	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/engine/fsutil"
+	wal "github.com/cairndb/cairn/engine/log"
 )
 
 // These tests cover preconditions for replacing slot ranges, in a resync in place and in a patch.
@@ -140,4 +141,18 @@ func TestStagedRangeSurvivesPowerLoss(t *testing.T) {
 	// The swap makes the table's name durable, but not its content.
 	a.must(errors.Join(fsutil.SyncDir(a.o.FS, path.Dir(table)), fsutil.SyncDir(a.o.FS, a.dir)))
 	a.must(engine.VerifyFile(t.Context(), a.syncedDisk(), table))
+}
+
+// TestRangeRequestsDoNotOverlap fetches the log of an idle primary, which has nothing to reply.
+func TestRangeRequestsDoNotOverlap(t *testing.T) {
+	t.Parallel()
+	_, b := newPair(t, 10)
+	r := &storeRepair{l: b.m.link, store: b.m.Store()}
+	b.must(r.withRanges(t.Context(), func(source *rangeSource) error {
+		b.must(source.call(opHold, 0))
+		for range 1000 {
+			b.must(source.records(source.at.end, func(*wal.Verbatim) error { return errors.New("got a record") }))
+		}
+		return source.call(opHold, 0)
+	}))
 }

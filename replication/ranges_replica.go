@@ -108,6 +108,9 @@ func (s *rangeSource) copyRange(r engine.SlotRange, received func() error) io.Re
 
 // records calls fn for each log record from an offset up to s.at.end.
 func (s *rangeSource) records(from engine.Offset, fn func(*wal.Verbatim) error) error {
+	if from >= s.at.end { // there would be no reply, so the next request could find this one queued
+		return nil
+	}
 	if err := s.send(opLog, from, s.at.end); err != nil {
 		return err
 	}
