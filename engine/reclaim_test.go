@@ -255,7 +255,21 @@ func TestReclaimerBatchesRangeDeletions(t *testing.T) {
 	s := openTest(t, "d", testOptions(vfs.NewMem()))
 	const n = 1000
 	replaceCollections(t, s, "k", n)
+	// A reclaimer that woke during the commit would find the slots locked, and commit each alone.
+	// Marking them as queued hides them from it until the commit has ended.
+	r := &s.reclaimer
+	var slots []uint16
+	r.mu.Lock()
+	for i := range n {
+		if slot := key(fmt.Sprint("k", i)).Slot; !r.queued[slot] {
+			slots, r.queued[slot] = append(slots, slot), true
+		}
+	}
+	r.mu.Unlock()
 	replaceCollections(t, s, "k", n)
+	r.mu.Lock()
+	r.queue = append(r.queue, slots...)
+	r.mu.Unlock()
 	poll.Until(t, "the ids are reclaimed", func() bool { return s.Stats().ReclaimedIDs == n })
 	if commits := s.commits.Load(); commits > n/20 {
 		t.Errorf("reclaiming %d ids took %d commits", n, commits)

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -32,8 +33,16 @@ func connsPerLoop(srv *testServer) []int {
 func TestConnectionsFollowLoopsInUse(t *testing.T) {
 	t.Parallel()
 	srv := start(t, setup{
-		args:  []string{"--io-threads", "1", "--cold-io-threads", "3"},
-		store: func(o *engine.Options) { o.RecordCacheBytes = 1 << 20 },
+		noServe: true,
+		args:    []string{"--io-threads", "1", "--cold-io-threads", "3"},
+		store:   func(o *engine.Options) { o.RecordCacheBytes = 1 << 20 },
+	})
+	// Rounds end by count instead of time, because a slow machine serves too few reads in each.
+	runLoops(t, srv, func(l, _ *loop) {
+		l.lastCron = time.Now().Add(time.Hour)
+		if l.traffic.requests >= minBalancedReads {
+			l.lastCron = time.Now().Add(-cronEvery)
+		}
 	})
 	var conns []*wire.Conn
 	for range 6 {
@@ -57,19 +66,15 @@ func TestConnectionsFollowLoopsInUse(t *testing.T) {
 	await(6, 0, 0)
 }
 
-// startMoving starts a server whose loops pass on half of their connections after every iteration.
-func startMoving(t *testing.T) *testServer {
-	srv := start(t, setup{noServe: true, args: []string{"--io-threads", "3", "--appendfsync", "always"}})
+// runLoops runs the loops of a server started with noServe. Before each iteration, it calls
+// fn on the loop's goroutine, with that loop and the next one.
+func runLoops(t *testing.T, srv *testServer, fn func(l, next *loop)) {
 	loops := srv.driver.(*epollDriver).loops
 	var running sync.WaitGroup
 	for i, l := range loops {
 		running.Go(func() {
 			for events := make([]unix.EpollEvent, maxEvents); !l.stopped; l.turn(events) {
-				for _, c := range l.conns {
-					if c != nil && c.movable() && rand.IntN(2) == 0 && !l.stopRequested.Load() {
-						l.move(c, loops[(i+1)%len(loops)])
-					}
-				}
+				fn(l, loops[(i+1)%len(loops)])
 			}
 		})
 	}
@@ -79,6 +84,18 @@ func startMoving(t *testing.T) *testServer {
 			l.notify()
 		}
 		running.Wait()
+	})
+}
+
+// startMoving starts a server whose loops pass on half of their connections after every iteration.
+func startMoving(t *testing.T) *testServer {
+	srv := start(t, setup{noServe: true, args: []string{"--io-threads", "3", "--appendfsync", "always"}})
+	runLoops(t, srv, func(l, next *loop) {
+		for _, c := range l.conns {
+			if c != nil && c.movable() && rand.IntN(2) == 0 && !l.stopRequested.Load() {
+				l.move(c, next)
+			}
+		}
 	})
 	return srv
 }
