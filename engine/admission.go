@@ -330,6 +330,7 @@ func (a *admission) pollStall() (stalled, busy bool) {
 	s := a.s
 	m := s.db.Metrics()
 	a.updateCompactionLoad(m)
+	s.db.FlattenIfNeeded(m)
 	levelZero := float64(m.Levels[0].Sublevels) / float64(s.o.L0Sublevels)
 	// Measure memtables by size, not by count. Pebble starts with small memtables and queues them
 	// until a flush is worthwhile, so a long queue can be normal.

@@ -307,6 +307,7 @@ func (s *Store) startWorkers() {
 	s.workers.Go(func() { s.bound.Run(s.stop) })
 	s.workers.Go(func() { s.sweeper.Run(s.stop) })
 	s.workers.Go(func() { s.db.RunTableLoader(s.stop) })
+	s.workers.Go(func() { s.db.RunFlattener(s.stop) })
 }
 
 // Close flushes, syncs and closes the store. It waits for transactions that hold locks, and is

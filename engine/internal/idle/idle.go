@@ -6,6 +6,7 @@
 package idle
 
 import (
+	"context"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -111,4 +112,17 @@ func (p *Poller) Sleep(d time.Duration, wake <-chan struct{}) bool {
 		return false
 	}
 	return true
+}
+
+// ContextUntil returns a context that is canceled when stop is closed.
+func ContextUntil(stop <-chan struct{}) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancel(context.Background())
+	go func() {
+		select {
+		case <-stop:
+			cancel()
+		case <-ctx.Done():
+		}
+	}()
+	return ctx, cancel
 }

@@ -71,6 +71,7 @@ type DB struct {
 	tables   *tables.Set
 	files    *Files
 	flushed  chan struct{}
+	flatten  chan struct{} // see FlattenIfNeeded
 
 	applyMu   sync.RWMutex  // held exclusively by touch, and shared by all other writes
 	excisions atomic.Uint64 // see Snapshot

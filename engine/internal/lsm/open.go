@@ -20,7 +20,10 @@ import (
 
 // Open opens or creates the Pebble instance in o.Dir.
 func Open(o Options) (*DB, error) {
-	d := &DB{o: o, comparer: comparer, flushed: make(chan struct{}, 1), smallVolume: o.onSmallVolume()}
+	d := &DB{
+		o: o, comparer: comparer, smallVolume: o.onSmallVolume(),
+		flushed: make(chan struct{}, 1), flatten: make(chan struct{}, 1),
+	}
 	d.limitedFS = storefs.Limit(o.FS, o.pebbleFiles())
 	disk := d.limitedFS
 	if o.ReadOnly {

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/cairndb/cairn/engine/internal/idle"
 	"github.com/cairndb/cairn/engine/internal/lsm"
 	"github.com/cairndb/cairn/engine/internal/storeerr"
 	"github.com/cairndb/cairn/engine/keys"
@@ -89,7 +90,7 @@ func (b *Bound) Wait(stop <-chan struct{}) {
 
 // Run compacts until stop is closed.
 func (b *Bound) Run(stop <-chan struct{}) {
-	ctx, cancel := contextUntil(stop)
+	ctx, cancel := idle.ContextUntil(stop)
 	defer cancel()
 	for {
 		select {

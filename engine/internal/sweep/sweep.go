@@ -21,6 +21,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/cairndb/cairn/engine/internal/idle"
 	"github.com/cairndb/cairn/engine/internal/lsm"
 	"github.com/cairndb/cairn/engine/internal/storeerr"
 )
@@ -86,22 +87,9 @@ type Sweeper struct {
 // New returns a Sweeper that does nothing until Run is called.
 func New(db *lsm.DB, o Options) *Sweeper { return &Sweeper{db: db, o: o} }
 
-// contextUntil returns a context that is canceled when stop is closed.
-func contextUntil(stop <-chan struct{}) (context.Context, context.CancelFunc) {
-	ctx, cancel := context.WithCancel(context.Background())
-	go func() {
-		select {
-		case <-stop:
-			cancel()
-		case <-ctx.Done():
-		}
-	}()
-	return ctx, cancel
-}
-
 // Run sweeps until stop is closed.
 func (s *Sweeper) Run(stop <-chan struct{}) {
-	ctx, cancel := contextUntil(stop)
+	ctx, cancel := idle.ContextUntil(stop)
 	defer cancel()
 	var flush reclaimFlush
 	var dead deadSweep
