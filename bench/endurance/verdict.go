@@ -44,7 +44,7 @@ var gauges = []struct {
 }{
 	{"node proxy", "resident memory, MiB", "process_resident_memory_bytes", mib, mean, tolerance{0.05, 4}},
 	{"node proxy", "heap, MiB", "go_memstats_heap_alloc_bytes", mib, harness.Median, tolerance{0.05, 2}},
-	{"node proxy", "goroutines", "go_goroutines", 1, harness.Median, tolerance{0.01, 1.5}},
+	{"node proxy", "goroutines", "go_goroutines", 1, lowestDecile, tolerance{0.01, 1.5}},
 	{"node proxy", "descriptors", "process_open_fds", 1, harness.Median, tolerance{0.05, 4}},
 	{"node", "live data, MiB", dataBytes, mib, harness.Median, tolerance{0.01, 1}},
 	{"node", "disk use, MiB", "volume_bytes", mib, mean, tolerance{0.05, 16}},
@@ -77,6 +77,14 @@ func mean(values []float64) float64 {
 		sum += v
 	}
 	return sum / float64(len(values))
+}
+
+// lowestDecile suits a count to which work in progress adds, and whose floor only a leak raises.
+func lowestDecile(values []float64) float64 {
+	if slices.ContainsFunc(values, math.IsNaN) {
+		return math.NaN()
+	}
+	return slices.Sorted(slices.Values(values))[len(values)/10]
 }
 
 // judgedCycles returns the number of whole cycles after the first third of a run, in which caches,

@@ -92,6 +92,20 @@ func TestVerdicts(t *testing.T) {
 	}
 }
 
+// Requests and operations in progress add goroutines, and may do so more often in later cycles.
+func TestBusyGoroutinesAreNoLeak(t *testing.T) {
+	t.Parallel()
+	samples := steadySamples(75, func(s *sample, m float64) {
+		s.Sources["node0"]["go_goroutines"] = 100
+		if phase := math.Mod(m, 1); phase < 0.2 || m > 51 && phase < 0.7 {
+			s.Sources["node0"]["go_goroutines"] += 5
+		}
+	})
+	if err := judge(io.Discard, samples, testCycle, testRate); err != nil {
+		t.Error(err)
+	}
+}
+
 func TestRareTaskFails(t *testing.T) {
 	t.Parallel()
 	const want = "too few prunes: got 4, want at least 5"
