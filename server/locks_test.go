@@ -137,6 +137,11 @@ func TestParkedScriptsGetWorldLock(t *testing.T) {
 
 // A writer of several slots gets its turn among readers that never leave any of them free.
 func TestReadersDoNotStarveWriter(t *testing.T) {
+	steps := 20_000
+	if testing.Short() { // under the race detector, such long scripts would starve other tests
+		steps = 500
+	}
+	script := fmt.Sprintf("for i = 1, %d do end return redis.call('get', KEYS[1])", steps)
 	mainDrivers(t, func(t *testing.T, s setup) {
 		srv := start(t, s)
 		var wg sync.WaitGroup
@@ -145,7 +150,7 @@ func TestReadersDoNotStarveWriter(t *testing.T) {
 			c, key := srv.dial(), "ab"[i%2:][:1]
 			wg.Go(func() {
 				for {
-					v, err := c.Must("EVAL_RO", "for i = 1, 20000 do end return redis.call('get', KEYS[1])", "1", key)
+					v, err := c.Must("EVAL_RO", script, "1", key)
 					if err != nil {
 						t.Error(err)
 					}
