@@ -75,7 +75,8 @@ func TestCorruptFileIsKept(t *testing.T) {
 	t.Parallel()
 	sealed, _ := sealedExample(t)
 	files, corrupt := vfs.NewMem(), []byte(strings.Replace(sealed, "0-5 9", "0-4 8", 1))
-	must(t, fsutil.WriteFile(files, "nodes.conf", corrupt))
+	// Under the race detector, a MemFS overwrites the buffer that it is given.
+	must(t, fsutil.WriteFile(files, "nodes.conf", bytes.Clone(corrupt)))
 	s, _, err := Open(files, "nodes.conf")
 	must(t, err)
 	if kept, _ := readFile(files, s.Damaged()); !bytes.Equal(kept, corrupt) {

@@ -30,7 +30,7 @@ import (
 const (
 	dataDir     = "data"
 	searchDir   = "data/search"
-	testTimeout = time.Minute
+	testTimeout = 3 * time.Minute // the race detector makes some tests need 15 CPU seconds
 )
 
 // node is a store with a manager, on a file system in memory. Its clock does not advance, and
