@@ -2,7 +2,9 @@
 package compaction
 
 import (
+	"fmt"
 	"math"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -148,9 +150,26 @@ func (c *Scheduler) startWaiting() {
 		c.mu.Lock()
 		c.waiting = false // a denial after this point triggers another check
 		c.mu.Unlock()
-		if waiting, _ := c.db.GetWaitingCompaction(); !waiting || !c.db.Schedule(&grant{scheduler: c}) {
+		if waiting, _ := c.db.GetWaitingCompaction(); !waiting || !c.schedule() {
 			c.release()
 			return
 		}
 	}
+}
+
+// schedule starts the waiting compaction, and reports whether there was one.
+//
+// Pebble keeps its pick of a manual compaction whose context is canceled while it waits, and then
+// panics when it cannot find the request. By then it has only dropped the pick, and deferred calls
+// release its locks, so the next attempt picks another compaction.
+func (c *Scheduler) schedule() bool {
+	defer func() {
+		if p := recover(); p != nil {
+			if !strings.HasPrefix(fmt.Sprint(p), "did not find manual compaction") {
+				panic(p)
+			}
+			wake.Notify(c.changed)
+		}
+	}()
+	return c.db.Schedule(&grant{scheduler: c})
 }

@@ -1,6 +1,8 @@
 package lsm
 
 import (
+	"time"
+
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/cairndb/cairn/engine/internal/idle"
@@ -13,7 +15,7 @@ import (
 // sees no reason to compact such a staircase, so the stall would never end.
 
 // FlattenIfNeeded wakes RunFlattener if level 0 has too many sublevels and Pebble is not going to
-// reduce them. It starts before imports are delayed, which is at half of L0Sublevels.
+// reduce them.
 func (d *DB) FlattenIfNeeded(m *pebble.Metrics) {
 	top := &m.Levels[0]
 	if int(top.Sublevels) >= d.flattenAt() && top.FillFactor < 1 && m.Compact.NumInProgress == 0 {
@@ -21,13 +23,25 @@ func (d *DB) FlattenIfNeeded(m *pebble.Metrics) {
 	}
 }
 
-func (d *DB) flattenAt() int { return max(d.o.L0Sublevels/3, 2) }
+// flattenAt returns the number of sublevels that is too many. It is less than half of L0Sublevels,
+// at which imports are delayed. The compaction needs disk space and frees none, so on a nearly full
+// disk it only prevents a stall, which would block deletions.
+func (d *DB) flattenAt() int {
+	if d.lowSpace() {
+		return max(d.o.L0Sublevels*3/4, 2)
+	}
+	return max(d.o.L0Sublevels/3, 2)
+}
+
+// maxFlattenPause limits the backoff after failures. Each attempt may write gigabytes before it
+// reaches a corrupt block or fills the disk.
+const maxFlattenPause = 30 * time.Second
 
 // RunFlattener compacts the highest staircase whenever FlattenIfNeeded asks, until stop is closed.
 func (d *DB) RunFlattener(stop <-chan struct{}) {
 	ctx, cancel := idle.ContextUntil(stop)
 	defer cancel()
-	for {
+	for pause := compactionPause; ; {
 		select {
 		case <-d.flatten:
 		case <-ctx.Done():
@@ -38,9 +52,15 @@ func (d *DB) RunFlattener(stop <-chan struct{}) {
 			continue
 		}
 		// A compaction of one table in level 0 includes the whole chain of tables that overlap it.
+		// Pebble then also compacts the one table of each lower level that spans the key.
 		// CompactionError reports a failure, and the next request retries.
 		tables := sublevels[len(sublevels)-1].Iter()
 		first := tables.First().Smallest().UserKey
-		_ = d.Compact(ctx, first, append(first[:len(first):len(first)], 0), false)
+		if d.Compact(ctx, first, append(first[:len(first):len(first)], 0), false) == nil {
+			pause = compactionPause
+		} else {
+			_ = wake.Sleep(ctx, pause)
+			pause = min(2*pause, maxFlattenPause)
+		}
 	}
 }
