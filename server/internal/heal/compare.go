@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/cairndb/cairn/cluster"
 	"github.com/cairndb/cairn/engine/wake"
 	"github.com/cairndb/cairn/replication"
 )
@@ -136,28 +137,64 @@ func (h *Healer) promptComparer() comparer {
 
 var errDemoted = errors.New("this node became a replica before it had compared all slots; scrub the new primary to compare them")
 
+// required returns the replicas that a complete comparison includes: the current ones, and the
+// expected ones unless they have left the shard.
+func (c *comparer) required() map[string]replica {
+	all := c.h.replicas()
+	for key, r := range c.expected {
+		if _, ok := all[key]; !ok && c.h.mayReturn(key) {
+			all[key] = replica{address: r.address}
+		}
+	}
+	return all
+}
+
+// mayReturn reports whether a disconnected replica is still a member of the shard. A standalone
+// node cannot tell, and assumes so.
+func (h *Healer) mayReturn(key string) bool {
+	if h.o.Shard == nil {
+		return true
+	}
+	_, others := h.o.Shard.Members()
+	return slices.ContainsFunc(others, func(n *cluster.Node) bool { return string(n.ID) == key })
+}
+
 // compare returns the slots that could not be compared with every replica, and the reason.
 func (c *comparer) compare(ctx context.Context, slots Slots, progress func(bytes int64)) (uncompared Slots, err error) {
 	for ctx.Err() == nil {
-		if slots, err = c.compareOnce(ctx, slots, progress); slots.empty() || c.retries == 0 || errors.Is(err, errDemoted) {
+		if slots, err = c.compareOnce(ctx, slots, progress); slots.empty() || errors.Is(err, errDemoted) || !c.awaitRetry(ctx) {
 			return slots, err
 		}
-		c.retries--
-		wake.Sleep(ctx, c.retryDelay)
 	}
 	return slots, ctx.Err()
 }
 
+// awaitRetry waits until another attempt can succeed or ctx is done, and returns false if the
+// retries run out first. An attempt without one replica would only make this node and the other
+// replicas read the slots again.
+func (c *comparer) awaitRetry(ctx context.Context) bool {
+	offline := func(r replica) bool { return r.online.IsZero() }
+	for c.retries > 0 {
+		c.retries--
+		if wake.Sleep(ctx, c.retryDelay) != nil || c.h.isClusterReplica() || !slices.ContainsFunc(slices.Collect(maps.Values(c.required())), offline) {
+			return true
+		}
+	}
+	return false
+}
+
+// isClusterReplica reports whether this node cannot have replicas, unlike a standalone replica.
+func (h *Healer) isClusterReplica() bool { return h.o.Shard != nil && h.isReplica() }
+
 func (c *comparer) compareOnce(ctx context.Context, slots Slots, progress func(bytes int64)) (uncompared Slots, err error) {
 	h := c.h
-	missing, follows := h.replicas(), h.isReplica()
-	if follows && h.o.Shard != nil {
+	missing, follows := c.required(), h.isReplica()
+	if h.isClusterReplica() {
 		if len(c.expected) > 0 {
 			return slots, errDemoted
 		}
 		return Slots{}, nil
 	}
-	maps.Copy(missing, c.expected)
 	var results []replication.Comparison
 	if len(missing) > 0 {
 		results, err = h.o.Replication.Compare(ctx, replication.CompareOptions{

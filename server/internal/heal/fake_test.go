@@ -43,9 +43,11 @@ type fakeNode struct {
 	peer, published        cluster.Storage
 	linked                 time.Time // zero if "b" is not connected
 	different              []uint16
+	down                   []*cluster.Node // further members, which are not connected
 	handoverErr, repairErr error
 	compareErr             error
 	verified, attempts     int
+	compared               int // slots that were compared with "b"
 }
 
 func startFake(t *testing.T) *fakeNode {
@@ -154,7 +156,7 @@ func (f *fakeNode) Members() (*cluster.Node, []*cluster.Node) {
 	if f.replica {
 		a.Primary = b.ID
 	}
-	return a, []*cluster.Node{b}
+	return a, append([]*cluster.Node{b}, f.down...)
 }
 
 func (f *fakeNode) HandOverForStorage(context.Context) (to *cluster.Node, err error) {
@@ -207,6 +209,7 @@ func (r fakeReplication) Compare(_ context.Context, o replication.CompareOptions
 			c.Uncompared = o.Slots
 			return
 		}
+		r.f.compared += len(o.Slots)
 		c.Different = slices.DeleteFunc(o.Slots, func(slot uint16) bool { return !slices.Contains(r.f.different, slot) })
 	})
 	return []replication.Comparison{c}, nil

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cairndb/cairn/cluster"
 	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/engine/fsutil"
 	"github.com/cairndb/cairn/tools/bubble"
@@ -96,6 +97,44 @@ func TestMissingReplicaLeavesSlotsUncompared(t *testing.T) {
 			expect(t, "uncompared after a "+name, f.after(time.Minute).Uncompared, fakeSlots)
 		})
 	}
+}
+
+func TestWaitForReplicaComparesNothingAgain(t *testing.T) {
+	for _, tc := range []struct {
+		name                 string
+		change               func(*fakeNode) // while the pass waits for "c"
+		endsIn               time.Duration
+		compared, uncompared int
+	}{
+		{"stays down", func(*fakeNode) {}, 5 * time.Minute, fakeSlots, fakeSlots},
+		{"is removed", func(f *fakeNode) { f.down = nil }, 15 * time.Second, slotsPerStep + fakeSlots, 0},
+		{"outlasts this node's role", func(f *fakeNode) { f.replica = true }, 15 * time.Second, slotsPerStep, fakeSlots},
+	} {
+		bubble.Test(t, func(t *testing.T) {
+			f := startFake(t)
+			f.with(func() { f.down = []*cluster.Node{{ID: "c", IP: "c", Port: 1}} })
+			f.configure("scrub-interval", "1")
+			expect(t, "phase", f.after(time.Hour+2*time.Minute).Phase, PhaseComparing)
+			f.with(func() { tc.change(f) })
+			st := f.after(tc.endsIn)
+			expect(t, "phase if a replica "+tc.name, st.Phase, PhaseIdle)
+			expect(t, "uncompared slots if it "+tc.name, st.Uncompared, tc.uncompared)
+			f.with(func() { expect(t, "compared slots if it "+tc.name, f.compared, tc.compared) })
+		})
+	}
+}
+
+func TestPassOutlastsRestartOfReplica(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		f := startFake(t)
+		f.with(func() { f.linked = time.Time{} })
+		f.configure("scrub-interval", "1")
+		expect(t, "phase", f.after(time.Hour+2*time.Minute).Phase, PhaseComparing)
+		f.with(func() { f.linked = time.Now() })
+		st := f.after(15 * time.Second)
+		expect(t, "phase", st.Phase, PhaseIdle)
+		expect(t, "uncompared slots", st.Uncompared, 0)
+	})
 }
 
 func TestDifferenceLastsUntilSlotsAreEqual(t *testing.T) {
