@@ -98,7 +98,7 @@ func (r *run) record(ctx context.Context) error {
 func (r *run) takeSample(ctx context.Context) (s sample, err error) {
 	s = sample{time.Since(r.start).Seconds(), float64(r.mix.Completed.Load()), map[string]metrics{}}
 	backup := r.scratch("backup")
-	s.Sources["backup"] = metrics{"backup_bytes": float64(harness.DiskUsage(backup)), "backup_files": countFiles(backup)}
+	s.Sources["backup"] = metrics{"backup_bytes": float64(harness.DiskUsage(backup)), "backup_files": float64(len(listFiles(backup)))}
 	if s.Sources["proxy"], err = r.proxy.scrape(ctx); err != nil {
 		return s, err
 	}
@@ -124,14 +124,44 @@ func sampleNode(ctx context.Context, n *process) (metrics, error) {
 	}
 	// Unlike the node's own figure, this includes forgotten files, and deleted ones that are open.
 	usage, err := vfs.Default.GetDiskUsage(n.Dir)
-	m["volume_bytes"], m["volume_files"] = float64(usage.UsedBytes), countFiles(n.Dir)
+	if err != nil {
+		return nil, err
+	}
+	m["volume_bytes"] = float64(usage.UsedBytes)
+	store := filepath.Join(n.Dir, "store")
+	m["store_files"], m["other_files"] = countStoreFiles(store, listFiles(n.Dir))
+	open, err := openFiles(n.PID())
+	m["store_descriptors"], m["other_descriptors"] = countStoreFiles(store, open)
 	return m, err
 }
 
-// countFiles counts files and directories, and ignores errors due to concurrent deletions.
-func countFiles(dir string) (n float64) {
-	_ = filepath.WalkDir(dir, func(string, fs.DirEntry, error) error { n++; return nil })
-	return n
+// countStoreFiles counts the tables and blob files in a store's directory, and the other paths. A
+// leak of the latter would disappear in the variation of the former.
+func countStoreFiles(store string, paths []string) (inStore, others float64) {
+	for _, path := range paths {
+		if ext := filepath.Ext(path); filepath.Dir(path) == store && (ext == ".sst" || ext == ".blob") {
+			inStore++
+		}
+	}
+	return inStore, float64(len(paths)) - inStore
+}
+
+// listFiles lists files and directories, and ignores errors due to concurrent deletions.
+func listFiles(dir string) (paths []string) {
+	_ = filepath.WalkDir(dir, func(path string, _ fs.DirEntry, _ error) error { paths = append(paths, path); return nil })
+	return paths
+}
+
+// openFiles returns the targets of a process's descriptors. Those of deleted files have a suffix.
+func openFiles(pid int) (paths []string, err error) {
+	dir := fmt.Sprintf("/proc/%d/fd", pid)
+	entries, err := os.ReadDir(dir)
+	for _, e := range entries {
+		if path, err := os.Readlink(filepath.Join(dir, e.Name())); err == nil { // it may have been closed
+			paths = append(paths, path)
+		}
+	}
+	return paths, err
 }
 
 func (r *run) saveProfiles(ctx context.Context, elapsed time.Duration) error {

@@ -22,6 +22,11 @@ const (
 	// minLiveData is the share of the first judged cycle's live data that the last one must have.
 	minLiveData = 0.99
 
+	// blobSawtooth is the amplitude of a store's number of blob files. A flush of this workload
+	// adds two, and compactions merge them once a table references 256. That takes longer than a
+	// run of the default duration.
+	blobSawtooth = 2 * 256
+
 	mib = 1 << 20
 )
 
@@ -44,14 +49,19 @@ var gauges = []struct {
 }{
 	{"node proxy", "resident memory, MiB", "process_resident_memory_bytes", mib, mean, tolerance{0.05, 4}},
 	{"node proxy", "heap, MiB", "go_memstats_heap_alloc_bytes", mib, harness.Median, tolerance{0.05, 2}},
-	{"node proxy", "goroutines", "go_goroutines", 1, lowestDecile, tolerance{0.01, 1.5}},
-	{"node proxy", "descriptors", "process_open_fds", 1, harness.Median, tolerance{0.05, 4}},
+	// Pools keep a few idle workers and connections after a burst.
+	{"node proxy", "goroutines", "go_goroutines", 1, lowestDecile, tolerance{0.01, 3}},
+	// Pebble and the table reader each have a descriptor of a file.
+	{"node", "descriptors of store files", "store_descriptors", 1, harness.Median, tolerance{0.05, 2 * blobSawtooth}},
+	{"node", "other descriptors", "other_descriptors", 1, harness.Median, tolerance{0.05, 4}},
+	{"proxy", "descriptors", "process_open_fds", 1, harness.Median, tolerance{0.05, 4}},
 	{"node", "live data, MiB", dataBytes, mib, harness.Median, tolerance{0.01, 1}},
 	{"node", "disk use, MiB", "volume_bytes", mib, mean, tolerance{0.05, 16}},
-	{"node", "files", "volume_files", 1, mean, tolerance{0.1, 4}},
+	{"node", "store files", "store_files", 1, harness.Median, tolerance{0.1, blobSawtooth}},
+	{"node", "other files", "other_files", 1, harness.Median, tolerance{0.1, 4}},
 	{"node", "search index, MiB", "cairn_search_disk_bytes", mib, mean, tolerance{0.1, 1}},
 	{"backup", "size, MiB", "backup_bytes", mib, mean, tolerance{0.1, 16}},
-	{"backup", "files", "backup_files", 1, mean, tolerance{0.1, 4}},
+	{"backup", "files", "backup_files", 1, mean, tolerance{0.2, 4}},
 }
 
 var cpuTolerance = tolerance{share: 0.15}

@@ -74,11 +74,12 @@ func TestVerdicts(t *testing.T) {
 	}
 	for want, change := range map[string]func(*sample, float64){
 		"proxy resident memory, MiB: does not":     leak("proxy", "process_resident_memory_bytes"),
-		"node0 descriptors: does not":              leak("node0", "process_open_fds"),
+		"node0 other descriptors: does not":        leak("node0", "other_descriptors"),
+		"node0 store files: does not":              func(s *sample, m float64) { s.Sources["node0"]["store_files"] += 30 * m },
 		"backup size, MiB: does not":               leak("backup", "backup_bytes"),
 		"node CPU time per request, µs: does not":  leak("node1", "process_cpu_seconds_total"),
 		"proxy CPU time per request, µs: does not": leak("proxy", "process_cpu_seconds_total"),
-		"node0 goroutines: does not":               func(s *sample, m float64) { s.Sources["node0"]["go_goroutines"] = 100 + math.Floor(m/12) },
+		"node0 goroutines: does not":               func(s *sample, m float64) { s.Sources["node0"]["go_goroutines"] = 100 + math.Floor(m/6) },
 		"proxy goroutines: inconclusive":           func(s *sample, _ float64) { delete(s.Sources["proxy"], "go_goroutines") },
 		"operations per second: inconclusive":      func(s *sample, m float64) { s.Operations = testRate * 60 * min(m, 70) },
 		"total live data, MiB: inconclusive":       func(s *sample, m float64) { s.Sources["node0"][dataBytes] *= 1 - m/500 },
@@ -103,6 +104,30 @@ func TestBusyGoroutinesAreNoLeak(t *testing.T) {
 	})
 	if err := judge(io.Discard, samples, testCycle, testRate); err != nil {
 		t.Error(err)
+	}
+}
+
+func TestBlobFileSawtoothIsNoLeak(t *testing.T) {
+	t.Parallel()
+	for _, minutes := range []float64{75, 480} {
+		samples := steadySamples(minutes, func(s *sample, m float64) {
+			files := 100 + blobSawtooth*math.Mod(m, 100)/100
+			s.Sources["node0"]["store_files"], s.Sources["node0"]["store_descriptors"] = files, 2*files
+		})
+		if err := judge(io.Discard, samples, testCycle, testRate); err != nil {
+			t.Errorf("%v minutes: %v", minutes, err)
+		}
+	}
+}
+
+func TestCountStoreFiles(t *testing.T) {
+	t.Parallel()
+	inStore, others := countStoreFiles("/d/store", []string{
+		"/d/store/1.sst", "/d/store/2.blob",
+		"/d/store/3.sst (deleted)", "/d/store/MANIFEST-000001", "/d/search/1.sst", "/d/checkpoints/1/store/1.sst", "socket:[1]",
+	})
+	if inStore != 2 || others != 5 {
+		t.Errorf("got %v store files and %v others, want 2 and 5", inStore, others)
 	}
 }
 

@@ -33,6 +33,10 @@ type mixPart struct {
 	namespaced bool
 }
 
+// clients returns the number of clients that take turns at the part's operations. All have
+// connected within a minute, because later connections would look like a leak in the proxy.
+func (p mixPart) clients() int { return min(max(int(p.rate*60), 1), clients) }
+
 // mixParts hold slightly more than five times BaseMemory on each of three shards. Data sets that
 // occupy a single slot are small, which keeps the shards even. Twice these rates saturate two cores
 // of 2 GHz, which also run the replicas and the shortened periodic tasks.
@@ -112,7 +116,7 @@ func (m *Mix) Run(ctx, traffic context.Context, report func(error)) {
 	for _, p := range mixParts {
 		group, traffic := errgroup.WithContext(traffic)
 		op := p.newOperation(m.items(p))
-		for number := range clients {
+		for number := range p.clients() {
 			group.Go(func() error { return m.runClient(ctx, traffic, p, number, op) })
 		}
 		wg.Go(func() {
@@ -129,7 +133,7 @@ func (m *Mix) Run(ctx, traffic context.Context, report func(error)) {
 func (m *Mix) runClient(ctx, traffic context.Context, p mixPart, number int, op operation) (err error) {
 	gap := time.Duration(float64(time.Second) / (p.rate * m.Speed))
 	wake.Sleep(traffic, time.Duration(number)*gap)
-	tick := time.NewTicker(clients * gap)
+	tick := time.NewTicker(time.Duration(p.clients()) * gap)
 	defer tick.Stop()
 	for err == nil && traffic.Err() == nil {
 		err = m.withClient(ctx, p, number, func(c *client) {

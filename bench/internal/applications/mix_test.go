@@ -31,6 +31,15 @@ func TestMix(t *testing.T) {
 	}
 }
 
+func TestMixConnectsWithinAMinute(t *testing.T) {
+	t.Parallel()
+	for _, p := range mixParts {
+		if last := float64(p.clients()-1) / p.rate; last < 0 || last > 60 {
+			t.Errorf("the last client of %s connects after %.0f s", p.name, last)
+		}
+	}
+}
+
 // A scan of all keys takes minutes, so cancellation must not wait for the operations.
 func TestMixIsInterrupted(t *testing.T) {
 	t.Parallel()
