@@ -24,11 +24,11 @@ func (d *DB) FlattenIfNeeded(m *pebble.Metrics) {
 }
 
 // flattenAt returns the number of sublevels that is too many. It is less than half of L0Sublevels,
-// at which imports are delayed. The compaction needs disk space and frees none, so on a nearly full
-// disk it only prevents a stall, which would block deletions.
+// at which imports and the sweeper wait. The compaction needs disk space and frees none, so on a
+// nearly full disk it starts only at that point.
 func (d *DB) flattenAt() int {
 	if d.lowSpace() {
-		return max(d.o.L0Sublevels*3/4, 2)
+		return max(d.o.L0Sublevels/2, 2)
 	}
 	return max(d.o.L0Sublevels/3, 2)
 }

@@ -71,12 +71,12 @@ func TestFlattenerSparesLowSpace(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		s := newStaircase(t)
 		s.lowSpace.Store(true)
-		s.climb(t, 20)
-		if s.poll(time.Second); s.sublevels() != 20 {
-			t.Errorf("level 0 was compacted to %d sublevels, although writes were far from stalling", s.sublevels())
+		s.climb(t, 17)
+		if s.poll(time.Second); s.sublevels() != 17 {
+			t.Errorf("level 0 was compacted to %d sublevels, although it delayed nothing", s.sublevels())
 		}
-		// Deletions must not stall, and a stall lasts until level 0 is below 80% of its limit.
-		s.climb(t, 28)
+		// From half of the limit, the sweeper waits, and deleted data would stay on disk.
+		s.climb(t, 18)
 		if s.poll(time.Second); s.sublevels() != 0 {
 			t.Errorf("level 0 has %d sublevels, want none", s.sublevels())
 		}
