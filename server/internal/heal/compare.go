@@ -162,25 +162,25 @@ func (h *Healer) mayReturn(key string) bool {
 // compare returns the slots that could not be compared with every replica, and the reason.
 func (c *comparer) compare(ctx context.Context, slots Slots, progress func(bytes int64)) (uncompared Slots, err error) {
 	for ctx.Err() == nil {
-		if slots, err = c.compareOnce(ctx, slots, progress); slots.empty() || errors.Is(err, errDemoted) || !c.awaitRetry(ctx) {
+		if slots, err = c.compareOnce(ctx, slots, progress); slots.empty() || c.retries == 0 || errors.Is(err, errDemoted) {
 			return slots, err
 		}
+		c.awaitRetry(ctx)
 	}
 	return slots, ctx.Err()
 }
 
-// awaitRetry waits until another attempt can succeed or ctx is done, and returns false if the
-// retries run out first. An attempt without one replica would only make this node and the other
-// replicas read the slots again.
-func (c *comparer) awaitRetry(ctx context.Context) bool {
+// awaitRetry uses up retries until another attempt can succeed, or ctx is done. An attempt without
+// one replica would make this node and the others read the slots again, so only the last retry is
+// made regardless.
+func (c *comparer) awaitRetry(ctx context.Context) {
 	offline := func(r replica) bool { return r.online.IsZero() }
 	for c.retries > 0 {
 		c.retries--
 		if wake.Sleep(ctx, c.retryDelay) != nil || c.h.isClusterReplica() || !slices.ContainsFunc(slices.Collect(maps.Values(c.required())), offline) {
-			return true
+			return
 		}
 	}
-	return false
 }
 
 // isClusterReplica reports whether this node cannot have replicas, unlike a standalone replica.

@@ -99,14 +99,14 @@ func TestMissingReplicaLeavesSlotsUncompared(t *testing.T) {
 	}
 }
 
-func TestWaitForReplicaComparesNothingAgain(t *testing.T) {
+func TestWaitForReplicaRepeatsOneStepAtMost(t *testing.T) {
 	for _, tc := range []struct {
 		name                 string
 		change               func(*fakeNode) // while the pass waits for "c"
 		endsIn               time.Duration
 		compared, uncompared int
 	}{
-		{"stays down", func(*fakeNode) {}, 5 * time.Minute, fakeSlots, fakeSlots},
+		{"stays down", func(*fakeNode) {}, 5 * time.Minute, slotsPerStep + fakeSlots, fakeSlots},
 		{"is removed", func(f *fakeNode) { f.down = nil }, 15 * time.Second, slotsPerStep + fakeSlots, 0},
 		{"outlasts this node's role", func(f *fakeNode) { f.replica = true }, 15 * time.Second, slotsPerStep, fakeSlots},
 	} {
