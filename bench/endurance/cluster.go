@@ -26,8 +26,8 @@ const (
 	volumeBytes = 2560 << 20
 
 	snapshotHours = "24"
-	// scrubHours is half a cycle. A scrub that a failover has interrupted is then repeated soon after
-	// the failback, and has time to finish before the next failover.
+	// scrubHours is half a cycle. A scrub that a failover has interrupted is then repeated soon
+	// after the failback, and has time to finish before the next failover.
 	scrubHours = "72"
 )
 
