@@ -273,21 +273,6 @@ func increment(s string) string {
 	return strconv.Itoa(n + 1)
 }
 
-// model returns the porcupine model for a kind.
-func model(k kind, from state) porcupine.Model {
-	if k == unorderedSet || k == geo {
-		return nondeterministicModel(k, from)
-	}
-	return porcupine.Model{
-		Init: func() any { return from },
-		Step: func(s, in, out any) (bool, any) {
-			ok, next := apply(k, s.(state), in.(operation), out.(observed))
-			return ok, next
-		},
-		DescribeOperation: func(in, out any) string { return describe(in.(operation), out.(observed)) },
-	}
-}
-
 func describe(op operation, out observed) string {
 	text := []string{"read", "write", "partial", "take", "ack", "pending"}[op.action]
 	if op.value != "" {
@@ -297,35 +282,6 @@ func describe(op operation, out observed) string {
 		return text + " -> ?"
 	}
 	return fmt.Sprintf("%s -> %q", text, out.text)
-}
-
-// checkTimeout limits the linearizability check of one object.
-const checkTimeout = 20 * time.Second
-
-// Check reports whether the object's history is linearizable.
-func (o *Object) Check() porcupine.CheckResult {
-	return porcupine.CheckOperationsTimeout(model(o.kind, initial(o.kind)), o.prunedHistory(), checkTimeout)
-}
-
-// prunedHistory returns the history without writes that have an unknown outcome and whose value was
-// never read. Such writes can be linearized after the end, and omitting them shortens the search.
-func (o *Object) prunedHistory() []porcupine.Operation {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if o.kind.counts() || o.kind == group || o.kind.collection() {
-		return slices.Clone(o.history)
-	}
-	var seen strings.Builder
-	for _, p := range o.history {
-		if p.Input.(operation).action == read {
-			seen.WriteString(p.Output.(observed).text)
-			seen.WriteByte('\n')
-		}
-	}
-	text := seen.String()
-	return slices.DeleteFunc(slices.Clone(o.history), func(p porcupine.Operation) bool {
-		return !p.Output.(observed).known && !strings.Contains(text, p.Input.(operation).value)
-	})
 }
 
 // String formats the history in order of call time.

@@ -1,9 +1,12 @@
 package lincheck
 
 import (
+	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/anishathalye/porcupine"
@@ -136,4 +139,47 @@ func TestWeakChecker(t *testing.T) {
 			t.Errorf("%s: %q", test.name, got)
 		}
 	}
+}
+
+// TestManyUnknownWrites checks that the checker reaches a verdict on ordered collections without
+// trying every order of the writes that were never applied.
+func TestManyUnknownWrites(t *testing.T) {
+	t.Parallel()
+	for _, k := range []kind{queue, stream} {
+		for final, want := range map[string]porcupine.CheckResult{"a;": porcupine.Ok, "": porcupine.Illegal} {
+			steps := append(unknownWrites(12), at(20, 21, put("a;"), "1"), at(22, 23, get(), final))
+			if got := history(k, steps...).Check(); got != want {
+				t.Errorf("%v that ends as %q: got %v, want %v", k, final, got, want)
+			}
+		}
+	}
+	// A write that no read shows may still have been applied, and then removed.
+	steps := append(unknownWrites(1), at(2, 3, put("a;"), "2"), at(4, 0, remove(), ""), at(5, 6, get(), "a;"))
+	if got := history(queue, steps...).Check(); got != porcupine.Ok {
+		t.Errorf("got %v, want %v", got, porcupine.Ok)
+	}
+}
+
+// TestCheckEndsInVirtualTime checks that a search that is too long ends although its timeout never
+// expires.
+func TestCheckEndsInVirtualTime(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		steps := unknownWrites(14)
+		var values []string
+		for _, s := range slices.Backward(steps) {
+			values = append(values, s.op.value)
+		}
+		o := history(stream, append(steps, at(20, 21, get(), strings.Join(values, ",")))...)
+		if got := check(stream, initial(stream), o.prunedHistory(), 1000); got != porcupine.Unknown {
+			t.Errorf("got %v, want %v", got, porcupine.Unknown)
+		}
+	})
+}
+
+func unknownWrites(n int) (steps []step) {
+	for i := range n {
+		steps = append(steps, at(int64(i), 0, put(fmt.Sprintf("%02d;", i)), ""))
+	}
+	return steps
 }

@@ -141,7 +141,7 @@ func (o *Object) checkWeakly(tenures []tenure, epoch time.Time) string {
 			}
 			during = append(during, p)
 		}
-		if porcupine.CheckOperationsTimeout(model(o.kind, state{indeterminate: true}), during, checkTimeout) == porcupine.Illegal {
+		if check(o.kind, state{indeterminate: true}, during, maxSteps) == porcupine.Illegal {
 			return fmt.Sprintf("not linearizable between %s and %s, while %s was the primary (epoch %d)", seconds(from), seconds(to), t.address, t.epoch)
 		}
 	}

@@ -170,7 +170,7 @@ func takeAny(s state) (after []state) {
 }
 
 // nondeterministicModel returns the model for kinds with random pops.
-func nondeterministicModel(k kind, from state) porcupine.Model {
+func nondeterministicModel(k kind, from state, apply specification) porcupine.Model {
 	m := porcupine.NondeterministicModel{
 		Init: func() []any { return []any{from} },
 		Step: func(s, in, out any) (next []any) {

@@ -214,8 +214,11 @@ func (w *workload) violations() (illegal []*lincheck.Object) {
 	w.RetireAll()
 	for _, o := range w.TakeRetired() {
 		w.read(o)
-		if o.Check() == porcupine.Illegal { // the check has no timeout in virtual time
+		switch o.Check() {
+		case porcupine.Illegal:
 			illegal = append(illegal, o)
+		case porcupine.Unknown:
+			w.t.Logf("no verdict on the history of %v", o)
 		}
 	}
 	return illegal
