@@ -25,8 +25,9 @@ type asynqJob struct {
 	queued  chan int    // receives the total once all tasks are enqueued
 	waiting atomic.Bool // the task that blocks has started
 
-	mu   sync.Mutex
-	done map[string]int // number of completions per task
+	mu     sync.Mutex
+	done   map[string]int // number of completions per task
+	failed map[string]int // number of failed attempts per task
 }
 
 func startAsynq(t *testing.T, mode string, nodes ...*testnode.Node) *asynqJob {
@@ -41,7 +42,7 @@ func startAsynq(t *testing.T, mode string, nodes ...*testnode.Node) *asynqJob {
 		"sentinel": asynq.RedisFailoverClientOpt{MasterName: primaryName, SentinelAddrs: addrs},
 	}[mode]
 	ctx, end := context.WithCancel(t.Context())
-	j := &asynqJob{t: t, at: at, end: end, queued: make(chan int, 1), done: make(map[string]int)}
+	j := &asynqJob{t: t, at: at, end: end, queued: make(chan int, 1), done: make(map[string]int), failed: make(map[string]int)}
 	for range 2 {
 		s := asynq.NewServer(at, asynq.Config{
 			Concurrency: 4, TaskCheckInterval: roundPause, DelayedTaskCheckInterval: roundPause,
@@ -69,11 +70,12 @@ func (j *asynqJob) handle(ctx context.Context, task *asynq.Task) error {
 		j.waiting.Store(true)
 		<-ctx.Done()
 	}
-	if retried, _ := asynq.GetRetryCount(ctx); task.Type() == "second try" && retried == 0 {
-		return errors.New("the first try fails")
-	}
 	j.mu.Lock()
 	defer j.mu.Unlock()
+	if retried, _ := asynq.GetRetryCount(ctx); task.Type() == "second try" && retried == 0 {
+		j.failed[id]++
+		return errors.New("the first try fails")
+	}
 	j.done[id]++
 	return nil
 }
@@ -114,6 +116,10 @@ func (j *asynqJob) enqueue(ctx context.Context) {
 // stopAndVerify checks that each task was completed exactly once, except for orphans. A task is
 // orphaned if an asynq server dequeued it but lost the reply, as may happen when a node is killed.
 // asynq reassigns it only when its lease expires, after about two minutes.
+//
+// A task whose first attempt failed can complete twice, on Redis too. If the reply to the script
+// that schedules the retry is lost, go-redis resends it, and the script cannot tell that the active
+// attempt is already the second.
 func (j *asynqJob) stopAndVerify() {
 	j.t.Helper()
 	j.end()
@@ -144,8 +150,14 @@ func (j *asynqJob) stopAndVerify() {
 		s.Shutdown()
 	}
 	for id, times := range j.done {
+		if limit := 1 + j.failed[id]; times > limit {
+			j.t.Errorf("completions of task %s: got %d, want at most %d", id, times, limit)
+		}
+	}
+	// Only a lost write can make a task start over.
+	for id, times := range j.failed {
 		if times != 1 {
-			j.t.Errorf("completions of task %s: got %d, want 1", id, times)
+			j.t.Errorf("first attempts of task %s: got %d, want 1", id, times)
 		}
 	}
 	j.t.Logf("asynq: %d tasks, %d orphans", n, orphans)
