@@ -113,12 +113,12 @@ func (j *asynqJob) enqueue(ctx context.Context) {
 	j.queued <- n
 }
 
-// stopAndVerify checks that each task was completed exactly once, except for orphans. A task is
-// orphaned if an asynq server dequeued it but lost the reply, as may happen when a node is killed.
-// asynq reassigns it only when its lease expires, after about two minutes.
+// stopAndVerify checks that each task was completed, except for orphans. A task is orphaned if an
+// asynq server dequeued it but lost the reply, as may happen when a node is killed. asynq reassigns
+// it only when its lease expires, after about two minutes.
 //
-// A task whose first attempt failed can complete twice, on Redis too. If the reply to the script
-// that schedules the retry is lost, go-redis resends it, and the script cannot tell that the active
+// Only a task whose first attempt failed may complete twice. If the reply to the script that
+// schedules the retry is lost, go-redis resends it, and the script cannot detect that the active
 // attempt is already the second.
 func (j *asynqJob) stopAndVerify() {
 	j.t.Helper()
