@@ -2,6 +2,7 @@ package lincheck
 
 import (
 	"hash/maphash"
+	"math"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -10,7 +11,7 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// These limit the check of one history. The timeout never expires in virtual time.
+// checkTimeout and maxSteps limit the check of one history. Only maxSteps applies in virtual time.
 const (
 	checkTimeout = 20 * time.Second
 	maxSteps     = 10_000_000
@@ -71,21 +72,36 @@ func (o *Object) prunedHistory() []porcupine.Operation {
 			replies.WriteByte('\n')
 		}
 	}
-	unseen := func(p porcupine.Operation) bool {
+	unread := func(p porcupine.Operation) bool {
 		op := p.Input.(operation)
-		return op.action == write && !p.Output.(observed).known && !strings.Contains(replies.String(), op.value)
+		return op.action == write && !strings.Contains(replies.String(), op.value)
 	}
+	unseen := func(p porcupine.Operation) bool { return !p.Output.(observed).known && unread(p) }
 	switch o.kind {
-	case register, list:
+	case register:
 		// Such writes can be linearized after the end.
 		return slices.DeleteFunc(history, unseen)
-	case queue, stream:
-		// Such writes may have been applied and taken, but they are interchangeable. With one value
-		// for all, the search visits their subsets instead of their permutations.
-		for i, p := range history {
-			if unseen(p) {
-				history[i].Input = operation{action: write, value: "unseen;"}
+	case list:
+		// So can these, unless they count toward the length that a later append returned. No read
+		// shows that append either.
+		last := int64(math.MinInt64)
+		for _, p := range history {
+			if p.Output.(observed).known && unread(p) {
+				last = max(last, p.Return)
 			}
+		}
+		history = slices.DeleteFunc(history, func(p porcupine.Operation) bool { return p.Call > last && unseen(p) })
+	case queue, stream:
+		// Such writes may have been applied and then taken.
+	default:
+		return history
+	}
+	// Only the length of their values matters. With equal values, the search visits subsets of these
+	// writes instead of permutations.
+	for i, p := range history {
+		if op := p.Input.(operation); unseen(p) {
+			op.value = strings.Repeat("?", len(op.value)-1) + ";"
+			history[i].Input = op
 		}
 	}
 	return history

@@ -6,13 +6,13 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/anishathalye/porcupine"
 
 	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/engine/types"
+	"github.com/cairndb/cairn/tools/bubble"
 )
 
 // step is an operation in a synthetic history.
@@ -160,11 +160,22 @@ func TestManyUnknownWrites(t *testing.T) {
 	}
 }
 
+// TestAppendShownOnlyByLength checks that an append with an unknown outcome is not omitted if the
+// reply to a later append depends on it.
+func TestAppendShownOnlyByLength(t *testing.T) {
+	t.Parallel()
+	for length, want := range map[string]porcupine.CheckResult{"2": porcupine.Ok, "4": porcupine.Ok, "5": porcupine.Illegal} {
+		if got := history(list, at(0, 0, put("a;"), ""), at(1, 2, put("b;"), length)).Check(); got != want {
+			t.Errorf("length %s: got %v, want %v", length, got, want)
+		}
+	}
+}
+
 // TestCheckEndsInVirtualTime checks that a search that is too long ends although its timeout never
 // expires.
 func TestCheckEndsInVirtualTime(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		steps := unknownWrites(14)
 		var values []string
 		for _, s := range slices.Backward(steps) {
