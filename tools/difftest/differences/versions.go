@@ -154,7 +154,7 @@ var fromRedis8 = []Difference{
 		Name:     "vector set arguments",
 		Commands: "vadd vsim",
 		Cairn:    "Vector components must be finite. `SETATTR` with an empty string stores no attributes. `FILTER` also accepts `true`, `false`, `!!`, signed exponents and escapes in strings. Some error texts differ.",
-		Note:     "An infinite component is accepted and makes the stored vector NaN. For a new element, an empty `SETATTR` is stored as an empty string.",
+		Note:     "An infinite component is accepted and makes the stored vector NaN. A vector longer than about 1.8e19 loses its direction. For a new element, an empty `SETATTR` is stored as an empty string.",
 		match: func(x Exchange) bool {
 			const syntax = "syntax error in FILTER"
 			return fails(x.Oracle, syntax) && fails(x.Cairn, syntax) ||

@@ -38,7 +38,7 @@ var streamLines = []string{
 	"1 @8 XCFGSET (<stream>|<future>) (IDMP-DURATION (1000|86400|86401|0)|IDMP-MAXSIZE <trimto>)*",
 	"1 @8 XIDMPRECORD (<stream> <producer> <token> <xlow>|<future> <producer> <token> (99999999999999-0|99999999999999-1))",
 	"1 @8 XADD <stream> (IDMP <producer> <token>|IDMPAUTO <producer>)+ <newid> <xfield> <word>",
-	"2 XADD <future> 99999999999999-0 <xfield> <token>",
+	"2 XADD <future> " + futureID + " <xfield> <token>",
 	"5 XADD <future> NOMKSTREAM [(@8 IDMP <producer> <token>|@8 IDMPAUTO <producer>)] <autoid> <xfield> <token>",
 	"1 (XINFO STREAM <future>|XRANGE <future> - +)",
 	"1 XSETID <stream> <xset> (ENTRIESADDED <trimto>|MAXDELETEDID <xid>)*",
@@ -74,8 +74,11 @@ var streamLines = []string{
 	"1 CONFIG SET stream-node-max-bytes (0|60|200|4096)",
 }
 
-// futureStream starts with an ID far in the future, so that XADD * does not depend on the clock.
-const futureStream = "xf"
+// futureStream starts with futureID, so that XADD * does not depend on the clock.
+const (
+	futureStream = "xf"
+	futureID     = "99999999999999-0"
+)
 
 func init() { maps.Copy(pools, streamPools()) }
 

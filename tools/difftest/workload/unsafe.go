@@ -1,6 +1,7 @@
 package workload
 
 import (
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -38,7 +39,10 @@ func unsafeCommand(args []string) bool {
 	case "shutdown":
 		return true
 	case "xadd":
-		return slices.Contains(args, "*") && !(len(args) > 3 && Untagged(args[1]) == futureStream && strings.EqualFold(args[2], "nomkstream"))
+		if len(args) > 3 && Untagged(args[1]) == futureStream {
+			return args[2] != futureID && !strings.EqualFold(args[2], "nomkstream")
+		}
+		return slices.Contains(args, "*")
 	case "wait", "waitaof":
 		return args[len(args)-1] == "0" && slices.ContainsFunc(args[1:], func(a string) bool { return a != "0" })
 	case "blpop", "brpop", "blmove", "brpoplpush", "bzpopmin", "bzpopmax":
@@ -81,6 +85,8 @@ func hitsBug(o oracle.Oracle, args []string) bool {
 		// The oracle logs only the last expiry as an absolute time, and then cannot replay the
 		// command.
 		return (name == "msetex" || name == "hsetex" || name == "hgetex") && ExpiryOptions(args) > 1
+	case name == "vadd", name == "vsim": // the oracle then normalizes the vector to zero
+		return slices.ContainsFunc(components(args), func(x float64) bool { return x*x > math.MaxFloat32 })
 	case name == "set":
 		return repliesTwice(args)
 	case name == "xreadgroup": // the consumer with the empty name owns entries released by XNACK

@@ -1,5 +1,12 @@
 package workload
 
+import (
+	"encoding/binary"
+	"math"
+	"strconv"
+	"strings"
+)
+
 // vectorSetTemplates are the templates of the vectorsets family. Each key has its own
 // representation, and is not used by other families, whose keys are passed to DUMP and DEBUG
 // DIGEST-VALUE. VSIM always has TRUTH, because Redis's graph search is approximate.
@@ -44,4 +51,25 @@ var vectorFilters = []string{
 	"1", "0", ".n", "!.n", ".n > 1", ".n <= 2 and .s", ".n == 2 || .ok", "not .ok", `.s == "abc"`, `.s != 'abc'`, ".s == 5", `"b" in .s`,
 	`"x" in .tags`, "3 in .tags", ".n in [1, 2, -3]", `.s in ["5", "abc"]`, ".n * 2 + 1 >= 3", "(.n - 1) / 2 < 0", ".n % 2 == 1",
 	".n ** 2 > 4", ".n == null", ".o", ".missing or 1", ".n >", "(.n", "",
+}
+
+// components returns the valid components of the vector in a VADD or VSIM command.
+func components(args []string) (v []float64) {
+	for i := 2; i+1 < len(args); i++ {
+		switch strings.ToLower(args[i]) {
+		case "fp32":
+			for p := []byte(args[i+1]); len(p) >= 4; p = p[4:] {
+				v = append(v, float64(math.Float32frombits(binary.LittleEndian.Uint32(p))))
+			}
+		case "values":
+			for _, arg := range args[i+2:] {
+				x, err := strconv.ParseFloat(arg, 64)
+				if err != nil {
+					break
+				}
+				v = append(v, x)
+			}
+		}
+	}
+	return v
 }

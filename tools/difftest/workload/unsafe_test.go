@@ -1,0 +1,36 @@
+package workload
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/cairndb/cairn/tools/difftest/oracle"
+)
+
+func TestMutationsThatCannotBeCompared(t *testing.T) {
+	t.Parallel()
+	for request, want := range map[string]bool{
+		"XADD {a}xf 99999999999999-0 12 v": false,
+		"XADD {a}xf 12 99999999999999-0 v": true, // later IDs would come from the clock
+		"XADD xf nomkstream * f v":         false,
+		"XADD xf * nomkstream f v":         true,
+		"XADD xf":                          false,
+		"XADD x0 NOMKSTREAM * f v":         true,
+		"XADD x0 12 f v":                   false,
+
+		"VSIM v VALUES 2 1 99999999999999999999":         true,
+		"VSIM v VALUES 2 1 9223372036854775808":          false,
+		"VSIM v VALUES 2 1 1e400":                        false,
+		"VSIM v VALUES 2 1 1 COUNT 99999999999999999999": false,
+		"VSIM v VALUES 99999999999999999999 1 1":         false,
+		"vadd v REDUCE 1 values 2 -1e20 1 e":             true,
+		"VADD v FP32 zzzzzzzz e":                         true,
+		"VADD v FP32 99999999 e":                         false,
+		"VADD v FP32":                                    false,
+	} {
+		args := strings.Fields(request)
+		if got := unsafeCommand(args) || hitsBug(oracle.Redis8, args); got != want {
+			t.Errorf("%s: got %v, want %v", request, got, want)
+		}
+	}
+}
