@@ -106,6 +106,17 @@ func TestIntendedAbortIsNotReported(t *testing.T) {
 	}
 }
 
+// TestThrottledLoginIsCompared checks that the tester waits for the reply to a delayed login.
+func TestThrottledLoginIsCompared(t *testing.T) {
+	testnode.Parallel(t)
+	c := &comparison{redis: &server{node: testnode.StartRedis(t)}, cairn: &server{node: testnode.StartCairn(t)}, oracle: oracle.Redis7}
+	login := step{Kind: workload.Raw, Args: []string{"AUTH a b\r\nQUIT\r\n"}}
+	// The last delay is 256 ms.
+	if d, err := c.runCase(slices.Repeat([]step{login}, 14)); d != nil || err != nil {
+		t.Errorf("difference %v, error %v", d, err)
+	}
+}
+
 // TestOneShardAgainstRedis checks that a single-shard cluster with cross-slot requests and numbered
 // databases behaves like standalone Redis for clients that are not cluster-aware. SWAPDB, which a
 // cluster rejects, is disabled on both.

@@ -337,7 +337,8 @@ func isClosed(err error) bool {
 	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.As(err, &op)
 }
 
-// runRaw sends bytes on new connections, half-closes them and compares everything received.
+// runRaw sends bytes on new connections and compares everything received. It half-closes a
+// connection unless the bytes end with QUIT, because a half-close cancels a throttled login.
 func (c *comparison) runRaw(s step) (*difference, error) {
 	redis, err := rawExchange(c.redis.node, s.Args[0])
 	if err != nil {
@@ -365,7 +366,7 @@ func rawExchange(n *testnode.Node, request string) (string, error) {
 	if err := c.Flush(); err != nil {
 		return "", err
 	}
-	if half, ok := c.Conn.(interface{ CloseWrite() error }); ok {
+	if half, ok := c.Conn.(interface{ CloseWrite() error }); ok && !strings.HasSuffix(request, "\nQUIT\r\n") {
 		// An error means that the server closed first. Its output can still be read.
 		_ = half.CloseWrite()
 	}

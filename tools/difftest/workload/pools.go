@@ -174,7 +174,8 @@ var bigLengths = []int{2048, 16382, 16384, 16386, 32768, 40000}
 
 // rawRequests are sent verbatim: inline commands and malformed frames.
 var rawRequests = []string{
-	"AUTH a\r\n", "AUTH a b\r\n", "HELLO 3 AUTH a b\r\n", "PING\r\n", "ping\n", "  PING  hello  \r\n", "SET raw 'a b'\r\nGET raw\r\n", "SET raw \"a\\x00\\n\\\"b\"\r\nGET raw\r\n",
+	"AUTH a\r\nQUIT\r\n", "AUTH a b\r\nQUIT\r\n", "HELLO 3 AUTH a b\r\nQUIT\r\n",
+	"PING\r\n", "ping\n", "  PING  hello  \r\n", "SET raw 'a b'\r\nGET raw\r\n", "SET raw \"a\\x00\\n\\\"b\"\r\nGET raw\r\n",
 	"SET raw \"unbalanced\r\n", "SET raw 'a'b\r\n", "\r\n\r\nPING\r\n", "GET\r\n", "nosuch a b c\r\n",
 	"*0\r\nPING\r\n", "*-1\r\nPING\r\n", "*1\r\n$4\r\nPING\r\n", "*abc\r\n", "*1\r\n$abc\r\n", "*1\r\n:4\r\n", "*1\r\n$-1\r\n", "*1\r\n$536870913\r\n",
 	"*2000000000\r\n", "*1048577\r\n", "*99999999999999999999\r\n", "*2\r\n$4\r\nECHO\r\n$0\r\n\r\n", "*\r\n", "*1\r\n$\r\n", "*1\r\n$4\r\nPINGxx*1\r\n$4\r\nPING\r\n",
