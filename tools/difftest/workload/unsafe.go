@@ -78,6 +78,8 @@ func hitsBug(o oracle.Oracle, args []string) bool {
 	switch name := strings.ToLower(args[0]); {
 	case differences.Is(args, "function", "list"): // an unknown argument is echoed with its CRLF
 		return strings.Contains(strings.Join(args, ""), "\r\n")
+	case differences.Is(args, "command", "getkeys", "getkeysandflags") && slices.Contains(args, "1e400"):
+		return true // as a number of keys, the oracle reads it as 1
 	case o == oracle.Redis7:
 		// The arities differ, and an arity error aborts a transaction.
 		return (name == "zrank" || name == "zrevrank") && len(args) > 3 || differences.Is(args, "command", "getkeys", "getkeysandflags") && len(args) == 3
@@ -87,6 +89,10 @@ func hitsBug(o oracle.Oracle, args []string) bool {
 		return (name == "msetex" || name == "hsetex" || name == "hgetex") && ExpiryOptions(args) > 1
 	case name == "vadd", name == "vsim": // the oracle then normalizes the vector to zero
 		return slices.ContainsFunc(components(args), func(x float64) bool { return x*x > math.MaxFloat32 })
+	case name == "vrandmember": // the oracle accepts a count that it cannot negate
+		return slices.Contains(args, minInt64)
+	case name == "georadius": // in a cluster, the oracle rejects the unit before it compares slots
+		return len(args) > 5 && differences.Has(args[4:6], "store", "storedist")
 	case name == "set":
 		return repliesTwice(args)
 	case name == "xreadgroup": // the consumer with the empty name owns entries released by XNACK

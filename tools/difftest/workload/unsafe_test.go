@@ -18,6 +18,13 @@ func TestMutationsThatCannotBeCompared(t *testing.T) {
 		"XADD x0 NOMKSTREAM * f v":         true,
 		"XADD x0 12 f v":                   false,
 
+		"VRANDMEMBER v -9223372036854775808": true,
+		"VRANDMEMBER v -1":                   false,
+		"COMMAND GETKEYS ZUNION 1e400 a b":   true,
+		"COMMAND GETKEYS ZUNION 1 a b":       false,
+		"GEORADIUS g 1 1 1 store m d":        true,
+		"GEORADIUS g 1 1 1 m store d":        false,
+
 		"VSIM v VALUES 2 1 99999999999999999999":         true,
 		"VSIM v VALUES 2 1 9223372036854775808":          false,
 		"VSIM v VALUES 2 1 1e400":                        false,
