@@ -111,6 +111,18 @@ func (t *Txn) Mark() int {
 	return t.fold.savepoint
 }
 
+// KeysPutSince calls fn for each write of a key since mark, except deletions, in order. The name is
+// valid only during the call. For the server.
+func (t *Txn) KeysPutSince(mark int, fn func(Key)) {
+	ops := t.set.Effective()
+	for i := max(mark-t.set.Start(), 0); i < len(ops); i++ {
+		if o := &ops[i]; o.Meta && o.Kind == writeset.OpSet {
+			p, _ := keys.Parse(o.Key)
+			fn(Key{Slot: p.Slot, DB: p.DB, Name: p.Name})
+		}
+	}
+}
+
 // Rollback undoes the writes made since mark, for example by a command that failed partway.
 func (t *Txn) Rollback(mark int) {
 	recount := false

@@ -1,9 +1,12 @@
 package server
 
 import (
+	"cmp"
+	"math"
 	"slices"
 	"time"
 
+	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/server/internal/clients"
 )
@@ -52,6 +55,26 @@ func (x *executor) noteWritten(n *footprint) {
 	}
 }
 
+// rankReady implements command.Ctx.AfterNested. As in Redis, the keys of a transaction or a script
+// are served in the order of their first writes. That matters if a waiter writes another key.
+func (x *executor) rankReady(mark int) {
+	b := x.node.Waiters
+	if !b.Any() {
+		return
+	}
+	x.txn.KeysPutSince(mark, func(k engine.Key) {
+		for _, q := range b.Queues(nil, k.Name) {
+			if _, ranked := x.readyRank[q]; ranked || q.Key(x.store).DB != k.DB {
+				continue
+			}
+			if x.readyRank == nil {
+				x.readyRank = make(map[*clients.WaitQueue]int)
+			}
+			x.readyRank[q] = len(x.readyRank) + 1
+		}
+	})
+}
+
 // serveWaiters serves the connections blocked on the keys that the last request wrote, and on the
 // keys that they write in turn, while the commit group holds the locks. That request's reply is
 // already complete. If a waiter cannot be served without blocking, serveLater continues the work.
@@ -59,6 +82,10 @@ func (x *executor) serveWaiters() {
 	b := x.node.Waiters
 	blocking := x.blocking
 	x.waking, x.blocking = true, false
+	if x.readyRank != nil {
+		rank := func(q *clients.WaitQueue) int { return cmp.Or(x.readyRank[q], math.MaxInt) }
+		slices.SortStableFunc(x.toServe, func(p, q *clients.WaitQueue) int { return cmp.Compare(rank(p), rank(q)) })
+	}
 	for len(x.toServe) > 0 {
 		q := x.toServe[0]
 		x.toServe = slices.Delete(x.toServe, 0, 1)

@@ -91,6 +91,7 @@ type executor struct {
 	recent        command.LookupCache
 	ctx           command.Ctx
 	admitScriptFn func(*command.Command, [][]byte) (string, bool) // admitScriptCommand
+	rankReadyFn   func(int)                                       // rankReady
 	// writes is set if the current request holds its locks for writing.
 	writes    bool
 	timeLimit *lua.Watchdog // see command.Ctx; nil if blocking
@@ -118,15 +119,16 @@ type executor struct {
 	written [keys.Slots / 64]uint64 // bitmap of slots that the group may have written
 	wrote   []uint16                // the same slots as a list, for clearing
 
-	toServe        []*clients.WaitQueue // wait queues of keys that the current request wrote
-	waking         bool                 // serveWaiters is running
-	unblockedConns []unblockedConn      // blocked connections served as part of the group
-	orphanedEvents bool                 // the group may have events of a request that has blocked
+	toServe        []*clients.WaitQueue       // wait queues of keys that the current request wrote
+	readyRank      map[*clients.WaitQueue]int // their order, if the request ran several commands
+	waking         bool                       // serveWaiters is running
+	unblockedConns []unblockedConn            // blocked connections served as part of the group
+	orphanedEvents bool                       // the group may have events of a request that has blocked
 }
 
 func (s *Server) newExecutor(blocking bool) *executor {
 	x := &executor{srv: s, node: s.node, table: s.o.Commands, blocking: blocking, stats: s.node.Stats.Shared}
-	x.admitScriptFn = x.admitScriptCommand
+	x.admitScriptFn, x.rankReadyFn = x.admitScriptCommand, x.rankReady
 	if !blocking {
 		x.timeLimit = command.NewTimeLimit()
 	}
@@ -415,11 +417,11 @@ func (x *executor) callWith(c *conn, cmd *command.Command, args [][]byte, txn *e
 	*ctx = command.Ctx{} // a full composite literal would be built in a temporary and copied
 	ctx.Session, ctx.Node, ctx.Cmd, ctx.Args, ctx.Txn = &c.Session, x.node, cmd, args, txn
 	ctx.Scratch, ctx.StartStreaming, ctx.AdmitNested, ctx.TimeLimit, ctx.Clock = &x.scratch, startStreaming, x.admitScriptFn, x.timeLimit, x.now
-	ctx.Stats = x.stats
+	ctx.Stats, ctx.AfterNested = x.stats, x.rankReadyFn
 	if len(named) > 0 {
 		ctx.Routed, ctx.Slot = named[0].name, named[0].slot
 	}
-	x.scriptWeight, x.now = 0, 0
+	x.scriptWeight, x.now, x.readyRank = 0, 0, nil
 	took = x.ctx.Call()
 	if !x.blocking {
 		x.now = x.ctx.Clock

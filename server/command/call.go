@@ -81,6 +81,9 @@ func (c *Ctx) Call() (took time.Duration) {
 			c.tally.error(n, c.Out.Buf[reply+1:])
 		}
 	}
+	if c.nested && c.AfterNested != nil && c.Cmd.Flags&(Write|NoWakeup) == Write {
+		c.AfterNested(undo.writes)
+	}
 	if c.PartialReplyErr != nil {
 		failed = true
 		c.tally.error(n, []byte(ErrorText(c.PartialReplyErr)))
