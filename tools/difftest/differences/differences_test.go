@@ -31,6 +31,7 @@ func TestJudge(t *testing.T) {
 		{"GEOSEARCH g BYPOLYGON 3 -100 0 100 0 0 50", some, none, Unlisted, Unlisted, Unlisted},
 		{"GEOSEARCH g BYPOLYGON 3 -100 0 10 0 0 85", none, some, Unlisted, Unlisted, Unlisted},
 		{"ARGREP a - + RE {x}", fail("ERR invalid regular expression: Invalid contents of {}"), none, Unlisted, Intended, Unlisted},
+		{"ARGREP a - + RE x{3,1}", fail("ERR invalid regular expression: Invalid contents of {}"), none, Unlisted, Unlisted, Unlisted},
 		{"EVAL s 0", fail("WRONGTYPE a"), fail("ERR a"), Unlisted, Unlisted, Unlisted},
 	} {
 		for o, want := range map[oracle.Oracle]Verdict{oracle.Redis7: c.r7, oracle.Redis8: c.r8, oracle.Valkey: c.ofValkey} {

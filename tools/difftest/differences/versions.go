@@ -141,7 +141,8 @@ var fromRedis8 = []Difference{
 		Cairn:    "`ARGREP … RE` uses the syntax of Go's `regexp` and matches bytes. It rejects unknown escapes, an unmatched `)` and a leading `*`. A backslash is an escape character even inside brackets.",
 		Note:     "The syntax is that of the TRE library, in which `$` also matches before a NUL byte, and a `{` that does not start a count is an error.",
 		match: func(x Exchange) bool {
-			return x.is("argrep") && (fails(x.Oracle, "Invalid contents of {}") ||
+			brace := func(arg string) bool { return strings.HasPrefix(arg, "{") }
+			return x.is("argrep") && (fails(x.Oracle, "Invalid contents of {}") && slices.ContainsFunc(x.Args[2:], brace) ||
 				fails(x.Cairn, "missing argument to repetition", "invalid escape", "unexpected )"))
 		},
 	},
