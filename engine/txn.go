@@ -113,12 +113,17 @@ func (t *Txn) Mark() int {
 
 // KeysPutSince calls fn for each write of a key since mark, except deletions, in order. The name is
 // valid only during the call. For the server.
-func (t *Txn) KeysPutSince(mark int, fn func(Key)) {
+func (t *Txn) KeysPutSince(mark int, fn func(Key, keys.Type)) {
 	ops := t.set.Effective()
 	for i := max(mark-t.set.Start(), 0); i < len(ops); i++ {
-		if o := &ops[i]; o.Meta && o.Kind == writeset.OpSet {
+		o := &ops[i]
+		if !o.Meta || o.Kind != writeset.OpSet {
+			continue
+		}
+		var h keys.Header
+		if _, err := h.Decode(o.Val); err == nil {
 			p, _ := keys.Parse(o.Key)
-			fn(Key{Slot: p.Slot, DB: p.DB, Name: p.Name})
+			fn(Key{Slot: p.Slot, DB: p.DB, Name: p.Name}, h.Type)
 		}
 	}
 }

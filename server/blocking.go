@@ -56,15 +56,15 @@ func (x *executor) noteWritten(n *footprint) {
 }
 
 // rankReady implements command.Ctx.AfterNested. As in Redis, the keys of a transaction or a script
-// are served in the order of their first writes. That matters if a waiter writes another key.
+// are served in the order in which they became ready. That matters if a waiter writes another key.
 func (x *executor) rankReady(mark int) {
 	b := x.node.Waiters
 	if !b.Any() {
 		return
 	}
-	x.txn.KeysPutSince(mark, func(k engine.Key) {
+	x.txn.KeysPutSince(mark, func(k engine.Key, t keys.Type) {
 		for _, q := range b.Queues(nil, k.Name) {
-			if _, ranked := x.readyRank[q]; ranked || q.Key(x.store).DB != k.DB {
+			if _, ranked := x.readyRank[q]; ranked || q.Key(x.store).DB != k.DB || len(b.Next(nil, q, t, 0, 1)) == 0 {
 				continue
 			}
 			if x.readyRank == nil {

@@ -52,8 +52,8 @@ type Ctx struct {
 	// script is rolled back: it fails with refusal or, if that is empty, the whole request must run
 	// again.
 	AdmitNested func(cmd *Command, args [][]byte) (refusal string, ok bool)
-	// AfterNested, if set, is called after a command inside EXEC or a script that may have made keys
-	// ready for blocked clients. mark is the transaction's savepoint before the command.
+	// AfterNested, if set, is called after a nested command that may have made keys ready for
+	// blocked clients. mark is the transaction's savepoint before the command.
 	AfterNested func(mark int)
 	// TimeLimit is set on the event loop. It aborts a script that would delay other connections for
 	// too long. The script then runs again on a worker.
