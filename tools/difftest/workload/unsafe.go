@@ -38,6 +38,12 @@ func unsafeCommand(args []string) bool {
 	switch name {
 	case "shutdown":
 		return true
+	case "config": // see the difference "encoding of long elements"
+		for i := 3; i < len(args); i++ {
+			if n, _ := strconv.Atoi(args[i]); n > 64 && strings.HasSuffix(strings.ToLower(args[i-1]), "-max-listpack-value") {
+				return true
+			}
+		}
 	case "xadd":
 		if len(args) > 3 && Untagged(args[1]) == futureStream {
 			return args[2] != futureID && !strings.EqualFold(args[2], "nomkstream")

@@ -25,6 +25,9 @@ func TestMutationsThatCannotBeCompared(t *testing.T) {
 		"GEORADIUS g 1 1 1 store m d":        true,
 		"GEORADIUS g 1 1 1 m store d":        false,
 
+		"CONFIG SET zset-max-listpack-value 128 zset-max-listpack-entries 2":  true,
+		"CONFIG SET zset-max-listpack-entries 128 zset-max-listpack-value 64": false,
+
 		"VSIM v VALUES 2 1 99999999999999999999":         true,
 		"VSIM v VALUES 2 1 9223372036854775808":          false,
 		"VSIM v VALUES 2 1 1e400":                        false,
