@@ -90,7 +90,7 @@ var oracleRules = map[oracle.Oracle]map[string]rule{
 		"command|info": sameInfo, "command|docs": sameDocs}),
 	oracle.Redis8: byName(map[string]rule{scoreCommands: sameScores(nil), xinfoCommands: sameStreamInfo(oracle.Redis8),
 		geoCommands: sameCoordinates, "xreadgroup": sameClaims, "arinfo": sameArrayInfo,
-		"vemb": sameDoubles, "vinfo": sameVectorSetInfo, "vsim": sameSimilar, "vlinks": sameShape, "vrandmember": sameLength}),
+		"vinfo": sameVectorSetInfo, "vsim": sameSimilar, "vlinks": sameShape, "vrandmember": sameLength}),
 	oracle.Valkey: byName(map[string]rule{scoreCommands: sameScores(nil), xinfoCommands: sameStreamInfo(oracle.Valkey)}),
 }
 

@@ -11,8 +11,8 @@ import (
 	"github.com/cairndb/cairn/tools/difftest/workload"
 )
 
-// sameScores compares replies that contain scores. Cairn's scores must have the shortest exact
-// form. If format is not nil, it returns the oracle's form of a score.
+// sameScores compares replies that contain scores. Cairn's scores must be formatted like Redis
+// 8's. If format is not nil, it returns the oracle's form of a score.
 func sameScores(format func(float64) string) rule {
 	return func(args []string, redis, cairn wire.Value) bool {
 		return sameLeaves(redis, cairn, func(redis, cairn wire.Value) bool {

@@ -74,13 +74,3 @@ func sameSimilar(args []string, redis, cairn wire.Value) bool {
 		return tie(x, y) && tie(x, b[i]) && x.attributes.Equal(b[i].attributes)
 	})
 }
-
-// sameDoubles accepts different texts of the same number. Redis and Go round the last digit of the
-// shortest form differently if it is a tie, as it can be for a float32.
-func sameDoubles(_ []string, redis, cairn wire.Value) bool {
-	return sameLeaves(redis, cairn, func(redis, cairn wire.Value) bool {
-		a, errA := strconv.ParseFloat(redis.Text, 64)
-		b, errB := strconv.ParseFloat(cairn.Text, 64)
-		return errA == nil && errB == nil && a == b
-	})
-}

@@ -519,7 +519,7 @@ var fromRedis7 = []Difference{
 	},
 	{
 		Name:  "scores",
-		Cairn: "Numbers have the shortest exact form: `0.1`.",
+		Cairn: "Numbers have a short exact form, as in Redis 8: `0.1`.",
 		Note:  "They have 17 digits: `0.10000000000000001`.",
 	},
 	{

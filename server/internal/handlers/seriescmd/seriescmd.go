@@ -9,6 +9,7 @@ import (
 	"github.com/cairndb/cairn/engine/types"
 	"github.com/cairndb/cairn/engine/types/series"
 	"github.com/cairndb/cairn/server/command"
+	"github.com/cairndb/cairn/server/internal/double"
 	"github.com/cairndb/cairn/server/resp"
 )
 
@@ -162,13 +163,13 @@ func writeRow(w *resp.Writer, at int64, values ...float64) {
 	}
 }
 
-// appendValue appends the RESP2 text of a value. Unlike a score, a large value with many decimal
-// places has no exponent.
+// appendValue appends the RESP2 text of a value. Unlike a score, it always has the shortest digits,
+// and a large value with many decimal places has no exponent.
 func appendValue(dst []byte, v float64) []byte {
 	if math.Abs(v) > 1 && v != math.Trunc(v) {
 		return strconv.AppendFloat(dst, v, 'f', -1, 64)
 	}
-	return resp.AppendDouble(dst, v)
+	return double.AppendShortest(dst, v)
 }
 
 // failReply replaces the reply that starts at Buf[begin] with an error, unless part of it has been
