@@ -124,6 +124,9 @@ func (w *writer) replayable(args []string) bool {
 	// Redis 8's replicas can skip an MSETEX that has several expiry options.
 	case differences.Is(args, "msetex") && w.oracle == oracle.Redis8:
 		return workload.ExpiryOptions(args) <= 1
+	// Redis 8 logs an approximate trim with a threshold that removes other entries in these cases.
+	case (differences.Is(args, "xadd") || differences.Is(args, "xtrim")) && differences.Has(args, "~"):
+		return !differences.Has(args, "acked") && !(differences.Has(args, "delref") && differences.Has(args, "minid"))
 	case differences.Is(args, "lset"): // Redis 8 and Valkey truncate the index to 32 bits
 		_, err := strconv.ParseInt(args[min(2, len(args)-1)], 10, 32)
 		return err == nil
