@@ -23,7 +23,7 @@ var ranks = map[string]int{
 	"engine/wake":            0,
 	"engine/codec":           0,
 	"internal/syntax":        20,
-	"server/internal/double": 0,
+	"internal/double":        0,
 	"internal/secret":        0,
 	"internal/timescale":     0,
 	"cluster/network":        0,

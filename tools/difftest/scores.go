@@ -27,7 +27,7 @@ func sameScores(format func(float64) string) rule {
 
 func seventeenDigits(f float64) string { return strconv.FormatFloat(f, 'g', 17, 64) }
 
-// sameCoordinates compares Redis 8's shortest form of coordinates with Cairn's 17 decimals.
+// sameCoordinates compares Redis 8's short form of coordinates with Cairn's 17 decimals.
 func sameCoordinates(_ []string, redis, cairn wire.Value) bool {
 	return sameLeaves(redis, cairn, func(redis, cairn wire.Value) bool {
 		f, err := strconv.ParseFloat(redis.Text, 64)

@@ -103,16 +103,14 @@ func parseNumber(x *big.Float, value []byte) bool {
 
 // storedAsDouble reports whether Redis keeps a decimal as a double, in which case aggregations use
 // the value of that double. Redis does so if the two lowest bits of the double are zero and the
-// double prints as the same text. Redis prints an exponent if there are many decimal places and the
-// magnitude is far from 1.
+// double prints as the same text, without an exponent.
 func storedAsDouble(value []byte) (float64, bool) {
-	const maxLen, manyDecimals = 32, 7
-	point := bytes.IndexByte(value[:min(len(value), maxLen)], '.')
-	if point < 0 || len(value) > maxLen {
+	const maxLen = 32
+	if len(value) > maxLen || bytes.IndexByte(value, '.') < 0 || bytes.IndexByte(value, 'e') >= 0 {
 		return 0, false
 	}
 	f, err := strconv.ParseFloat(string(value), 64)
-	if err != nil || math.Float64bits(f)&3 != 0 || len(value)-point > manyDecimals && (math.Abs(f) < 1e-3 || math.Abs(f) >= 1e4) {
+	if err != nil || math.Float64bits(f)&3 != 0 {
 		return 0, false
 	}
 	var buf [maxLen]byte

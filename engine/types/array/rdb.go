@@ -7,6 +7,7 @@ import (
 
 	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/engine/types"
+	"github.com/cairndb/cairn/internal/double"
 )
 
 // Redis serializes an array as:
@@ -143,14 +144,14 @@ func EachSerialized(r types.RDBReader, fn func(index uint64, value []byte) error
 	return next, nil
 }
 
-// appendDecimal appends the text that Redis has stored as the double f: its shortest digits, with
-// a decimal point and no exponent. It appends nothing if f is not finite.
+// appendDecimal appends the text that Redis has stored as the double f. Elements are strings,
+// so the digits must be those that Redis prints. It appends nothing if f is not finite.
 func appendDecimal(dst []byte, f float64) []byte {
 	if math.IsInf(f, 0) || math.IsNaN(f) {
 		return dst
 	}
 	begin := len(dst)
-	if dst = strconv.AppendFloat(dst, f, 'f', -1, 64); bytes.IndexByte(dst[begin:], '.') < 0 {
+	if dst = double.Append(dst, f); !bytes.ContainsAny(dst[begin:], ".e") {
 		dst = append(dst, ".0"...)
 	}
 	return dst

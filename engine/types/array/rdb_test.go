@@ -3,6 +3,7 @@ package array
 import (
 	"bytes"
 	"cmp"
+	"encoding/binary"
 	"errors"
 	"io"
 	"math"
@@ -55,6 +56,33 @@ func TestRestore(t *testing.T) {
 	} {
 		if err := s.restore([]byte("\x1c" + body)); !errors.Is(err, rdb.ErrFormat) {
 			t.Errorf("%s: got %v, want ErrFormat", name, err)
+		}
+	}
+}
+
+// TestDecimalsKeepTheirText uses elements that Redis 8.8 keeps as doubles, although their text is
+// not the shortest or the closest one.
+func TestDecimalsKeepTheirText(t *testing.T) {
+	t.Parallel()
+	for _, text := range []string{"71795244071066.13", "-113843601538208.87", "2054272130806389760.0"} {
+		f, stored := storedAsDouble([]byte(text))
+		if !stored {
+			t.Errorf("%s is not aggregated as a double", text)
+		}
+		s := newStore(t)
+		s.must(s.restore(binary.LittleEndian.AppendUint64([]byte("\x1c\x01\x00\x00\x02"), math.Float64bits(f))))
+		s.update(func(a *Array) error {
+			var got string
+			err := a.Each(All, func(_ uint64, value []byte) bool { got = string(value); return true })
+			if got != text {
+				t.Errorf("%s is restored as %s", text, got)
+			}
+			return err
+		})
+	}
+	for _, text := range []string{"71795244071066.12", "2054272130806389800.0", "1.5e+300", "0.0000152587890625"} {
+		if _, stored := storedAsDouble([]byte(text)); stored {
+			t.Errorf("%s is aggregated as a double", text)
 		}
 	}
 }

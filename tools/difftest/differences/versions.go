@@ -187,7 +187,7 @@ var fromRedis8 = []Difference{
 	{
 		Name:     "coordinates",
 		Cairn:    "`GEOPOS` and `WITHCOORD` return up to 17 decimals, like Redis 7 and Valkey.",
-		Note:     "They return the shortest form of the same number.",
+		Note:     "They format the same number like a score.",
 		Commands: "geopos georadius georadius_ro georadiusbymember georadiusbymember_ro geosearch",
 	},
 	{

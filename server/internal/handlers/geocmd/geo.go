@@ -73,7 +73,7 @@ func distance(c *command.Ctx, d float64) {
 	c.Out.BulkString(strconv.FormatFloat(d, 'f', 4, 64))
 }
 
-// writeCoordinates writes a location with up to 17 decimals, or in Redis 8's shortest form.
+// writeCoordinates writes a location with up to 17 decimals, or like a score, as Redis 8 does.
 func writeCoordinates(c *command.Ctx, p types.Location) {
 	c.Out.Array(2)
 	if c.Follows(config.Redis8) {

@@ -11,6 +11,7 @@ import (
 	"github.com/cairndb/cairn/engine/search/expr"
 	"github.com/cairndb/cairn/engine/search/query"
 	"github.com/cairndb/cairn/engine/search/source"
+	"github.com/cairndb/cairn/internal/double"
 	"github.com/cairndb/cairn/server/command"
 	"github.com/cairndb/cairn/server/resp"
 )
@@ -283,7 +284,7 @@ func writeSortKey(out *resp.Writer, v expr.Value) {
 	case expr.Null:
 		out.Null()
 	case expr.Number:
-		out.Bulk(resp.AppendDouble([]byte{'#'}, v.Num))
+		out.Bulk(double.AppendShortest([]byte{'#'}, v.Num))
 	default:
 		out.BulkString("$" + v.String())
 	}

@@ -8,8 +8,8 @@ import (
 
 	"github.com/cairndb/cairn/engine/types"
 	"github.com/cairndb/cairn/engine/types/series"
+	"github.com/cairndb/cairn/internal/double"
 	"github.com/cairndb/cairn/server/command"
-	"github.com/cairndb/cairn/server/internal/double"
 	"github.com/cairndb/cairn/server/resp"
 )
 

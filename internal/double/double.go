@@ -41,8 +41,9 @@ func format(dst []byte, f float64, shortest bool) []byte {
 	return appendDigits(dst, digits, exponent)
 }
 
-// appendDigits appends digits × 10^exponent: in plain notation for up to seven trailing zeros or
-// six decimal places, and otherwise in scientific notation with an unpadded exponent.
+// appendDigits appends digits × 10^exponent: in plain notation for up to seven trailing zeros, for
+// up to six decimal places, and from 0.001 to 10000, and otherwise in scientific notation with an
+// unpadded exponent.
 func appendDigits(dst, digits []byte, exponent int) []byte {
 	n := len(digits)
 	magnitude := exponent + n - 1 // of the first digit
