@@ -57,7 +57,7 @@ func decode(text []byte) value {
 	case string(text) == "true" || string(text) == "false":
 		return boolean(text[0] == 't')
 	case numberLen(text) == len(text):
-		if f, err := strconv.ParseFloat(string(text), 64); err == nil {
+		if f, ok := parseNumber(text); ok {
 			return number(f)
 		}
 	}

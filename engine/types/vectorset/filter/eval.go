@@ -39,12 +39,18 @@ func boolean(b bool) value {
 // maxNumberLen bounds the cost of converting a string to a number.
 const maxNumberLen = 255
 
+// parseNumber parses text as C's strtod does, so a number that overflows is infinite.
+func parseNumber(text []byte) (float64, bool) {
+	f, ok := types.ParseLimit(text)
+	return f, ok && len(text) > 0
+}
+
 // float returns v as a number, which is 0 if it has no numeric meaning.
 func (v *value) float() float64 {
 	if v.kind != kindString || len(v.text) > maxNumberLen {
 		return v.number
 	}
-	if f, ok := types.ParseDouble(skipSpace(v.text)); ok {
+	if f, ok := parseNumber(v.text); ok {
 		return f
 	}
 	return 0

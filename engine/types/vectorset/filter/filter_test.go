@@ -6,14 +6,15 @@ import (
 )
 
 const attributes = `{"n":5, "s":"abc", "d":"5", "e":"", "t":true, "z":null, "o":{"k":"}"}, "a":[1,"x",[2],{}], "a-b":2,
-	"u":"a\"\n\u00e9\ud83d\ude00", "n":6, "last" : -1.5e1, broken`
+	"u":"a\"\n\u00e9\ud83d\ude00", "n":6, "huge":1e400, "last" : -1.5e1, broken`
 
 func TestMatch(t *testing.T) {
 	t.Parallel()
 	for want, expressions := range map[bool]string{
 		true: `1; []; "a"; !.z; .z == null; .t == true; .d == 5; .d + 1 == 6; .s == 0; "b" in .s; "x" in .a; "1" in .a; .a-b == 2;
 			.n -1 == 4; 1--1 == 2; 2**3**2 == 512; -2**2 == 4; 7.5 % 2 == 1.5; 1 + 2*3 == 7; 8 - 2 - 1 == 5; 1 or 0 and 0; 2 == 2 < 3;
-			!!1; not(0); 1e-2 < 1; .n in [1, 5,]; .n>4and.n<=5; .u == 'a"\né😀'; .last == -15; 1&&1||0; .n != 6; .n >= 5`,
+			!!1; not(0); 1e-2 < 1; .n in [1, 5,]; .n>4and.n<=5; .u == 'a"\né😀'; .last == -15; 1&&1||0; .n != 6; .n >= 5;
+			1e400; -1e400 < -1e308; .huge > 1e308; "1e400" > 1e308; 1e-400 == 0`,
 		false: `0; false; ""; null; .e; .z == 0; .d == "5.0"; "b" > "a"; 5 in .d; 2 in .a; .o; !.o; 1 or .missing; !.missing;
 			.n-1 == 4; !1 == 2; (1 or 0) and 0; .broken; 1 in []`,
 	} {

@@ -6,7 +6,6 @@ import (
 	"bytes"
 	"fmt"
 	"slices"
-	"strconv"
 )
 
 // Limits of an expression.
@@ -200,7 +199,7 @@ func (p *parser) scalar() value {
 		}
 	default:
 		n := numberLen(p.rest)
-		if f, err := strconv.ParseFloat(string(p.rest[:n]), 64); err == nil {
+		if f, ok := parseNumber(p.rest[:n]); ok {
 			p.rest = p.rest[n:]
 			return number(f)
 		}
