@@ -14,6 +14,9 @@ func TestJudge(t *testing.T) {
 	fail := func(text string) wire.Value { return wire.Value{Kind: '-', Text: text} }
 	one := wire.Value{Kind: ':', Text: "1"}
 	none, some := wire.Value{Kind: '*'}, wire.Value{Kind: '*', Elems: []wire.Value{one}}
+	popped := func(score string) wire.Value {
+		return wire.Value{Kind: '*', Elems: []wire.Value{{Kind: '$', Text: "m"}, {Kind: '$', Text: score}}}
+	}
 	otherDB := fail("ERR Copying to another database is not allowed in cluster mode")
 	for _, c := range []struct {
 		request          string
@@ -32,6 +35,12 @@ func TestJudge(t *testing.T) {
 		{"GEOSEARCH g BYPOLYGON 3 -100 0 10 0 0 85", none, some, Unlisted, Unlisted, Unlisted},
 		{"ARGREP a - + RE {x}", fail("ERR invalid regular expression: Invalid contents of {}"), none, Unlisted, Intended, Unlisted},
 		{"ARGREP a - + RE x{3,1}", fail("ERR invalid regular expression: Invalid contents of {}"), none, Unlisted, Unlisted, Unlisted},
+		{"XREAD STREAMS x +", wire.Value{Kind: '*', Null: true}, some, Unlisted, Unlisted, Intended},
+		{"XREAD STREAMS x 0", wire.Value{Kind: '*', Null: true}, some, Unlisted, Unlisted, Unlisted},
+		{"XREAD STREAMS x +", some, wire.Value{Kind: '*', Null: true}, Unlisted, Unlisted, Unlisted},
+		{"ZPOPMAX z", popped("-0"), popped("0"), Unlisted, Unlisted, Diverged},
+		{"ZPOPMAX z", popped("0"), popped("-0"), Unlisted, Unlisted, Unlisted},
+		{"GET k", popped("-0"), popped("0"), Unlisted, Unlisted, Unlisted},
 		{"EVAL s 0", fail("WRONGTYPE a"), fail("ERR a"), Unlisted, Unlisted, Unlisted},
 	} {
 		for o, want := range map[oracle.Oracle]Verdict{oracle.Redis7: c.r7, oracle.Redis8: c.r8, oracle.Valkey: c.ofValkey} {

@@ -506,6 +506,24 @@ var fromValkey = []Difference{
 			return x.encodings("embstr", "int") || x.encodings("skiplist", "listpack")
 		},
 	},
+	{
+		Name:     "negative zero",
+		Cairn:    "A small sorted set stores a score of `-0` as `0`, even if a later member of the same `ZADD` makes it a `skiplist`.",
+		Note:     "The set is converted first, and keeps the sign.",
+		diverges: true,
+		match: func(x Exchange) bool {
+			name := strings.TrimPrefix(strings.ToLower(x.Args[0]), "b")
+			return strings.HasPrefix(name, "z") && keepsNegativeZero(x.Oracle, x.Cairn)
+		},
+	},
+	{
+		Name:  "last entry",
+		Cairn: "`XREAD` with the ID `+` returns the last entry that exists.",
+		Note:  "It returns nothing if no entry has the stream's last ID, as after `XDEL` or `XSETID`.",
+		match: func(x Exchange) bool {
+			return x.is("xread") && Has(x.Args, "+") && !x.Oracle.IsError() && len(x.Oracle.Elems) < len(x.Cairn.Elems)
+		},
+	},
 }
 
 var fromRedis7 = []Difference{
@@ -731,6 +749,12 @@ func sameErrorCodes(a, b wire.Value) bool {
 		return codeA == codeB
 	}
 	return a.Kind == b.Kind && a.Null == b.Null && a.Text == b.Text && slices.EqualFunc(a.Elems, b.Elems, sameErrorCodes)
+}
+
+// keepsNegativeZero reports whether two replies are equal, except that a has -0 where b has 0.
+func keepsNegativeZero(a, b wire.Value) bool {
+	return a.Kind == b.Kind && a.Null == b.Null && (a.Text == b.Text || a.Text == "-0" && b.Text == "0") &&
+		slices.EqualFunc(a.Elems, b.Elems, keepsNegativeZero)
 }
 
 // polygonWidth returns the degrees of longitude that the corners after BYPOLYGON span, or a
