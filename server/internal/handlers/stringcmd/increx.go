@@ -141,6 +141,9 @@ func increx(c *command.Ctx) {
 	case errors.Is(err, types.ErrNaN) && isInfinity(old):
 		c.Out.Error("ERR value cannot be Infinity")
 		return
+	case errors.Is(err, types.ErrNaN) && !isInfinity(o.By):
+		c.Out.Error("ERR applied increment would be Infinity")
+		return
 	case err != nil:
 		c.Fail(err)
 		return

@@ -71,6 +71,8 @@ func mismatch(requested, have vectorset.Config) string {
 		return "ERR asked quantization mismatch with existing vector set"
 	case requested.M != have.M:
 		return "ERR asked M value mismatch with existing vector set"
+	case requested.InputDim != 0 && have.InputDim == 0 && requested.InputDim != have.Dim:
+		return dimensionMismatch(requested.InputDim, have.Dim)
 	case requested.InputDim != 0 && have.InputDim == 0:
 		return "ERR cannot add projection to existing set without projection"
 	case requested.Dim != have.Dim || requested.InputDim == 0 && have.InputDim != 0:
