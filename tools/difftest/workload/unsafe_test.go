@@ -44,3 +44,16 @@ func TestMutationsThatCannotBeCompared(t *testing.T) {
 		}
 	}
 }
+
+func TestKeysThatValkeyTakesForOptions(t *testing.T) {
+	t.Parallel()
+	for request, want := range map[string]bool{
+		"HSETEX NX EX 9 FIELDS 1 f v":   true,
+		"HSETEX h NX EX 9 FIELDS 1 f v": false,
+		"HSETEX":                        false,
+	} {
+		if got := hitsBug(oracle.Valkey, strings.Fields(request)); got != want {
+			t.Errorf("%s: got %v, want %v", request, got, want)
+		}
+	}
+}
