@@ -14,9 +14,10 @@ func TestJudge(t *testing.T) {
 	fail := func(text string) wire.Value { return wire.Value{Kind: '-', Text: text} }
 	one := wire.Value{Kind: ':', Text: "1"}
 	none, some := wire.Value{Kind: '*'}, wire.Value{Kind: '*', Elems: []wire.Value{one}}
-	popped := func(score string) wire.Value {
-		return wire.Value{Kind: '*', Elems: []wire.Value{{Kind: '$', Text: "m"}, {Kind: '$', Text: score}}}
-	}
+	bulk := func(text string) wire.Value { return wire.Value{Kind: '$', Text: text} }
+	array := func(elems ...wire.Value) wire.Value { return wire.Value{Kind: '*', Elems: elems} }
+	popped := func(score string) wire.Value { return array(bulk("m"), bulk(score)) }
+	stream := func(key string, entries ...wire.Value) wire.Value { return array(bulk(key), array(entries...)) }
 	otherDB := fail("ERR Copying to another database is not allowed in cluster mode")
 	for _, c := range []struct {
 		request          string
@@ -35,12 +36,15 @@ func TestJudge(t *testing.T) {
 		{"GEOSEARCH g BYPOLYGON 3 -100 0 10 0 0 85", none, some, Unlisted, Unlisted, Unlisted},
 		{"ARGREP a - + RE {x}", fail("ERR invalid regular expression: Invalid contents of {}"), none, Unlisted, Intended, Unlisted},
 		{"ARGREP a - + RE x{3,1}", fail("ERR invalid regular expression: Invalid contents of {}"), none, Unlisted, Unlisted, Unlisted},
-		{"XREAD STREAMS x +", wire.Value{Kind: '*', Null: true}, some, Unlisted, Unlisted, Intended},
-		{"XREAD STREAMS x 0", wire.Value{Kind: '*', Null: true}, some, Unlisted, Unlisted, Unlisted},
-		{"XREAD STREAMS x +", some, wire.Value{Kind: '*', Null: true}, Unlisted, Unlisted, Unlisted},
+		{"XREAD STREAMS x +", none, array(stream("x", one)), Unlisted, Unlisted, Intended},
+		{"XREAD STREAMS x +", none, array(stream("x")), Unlisted, Unlisted, Unlisted},
+		{"XREAD STREAMS x +", array(stream("x", one)), none, Unlisted, Unlisted, Unlisted},
+		{"XREAD STREAMS x +", array(stream("x", none)), array(stream("x", one)), Unlisted, Unlisted, Unlisted},
+		{"XREAD STREAMS x y 0 +", none, array(stream("x", one)), Unlisted, Unlisted, Unlisted},
+		{"XREAD STREAMS x y + 0", array(stream("y", one)), array(stream("x", one), stream("y", one)), Unlisted, Unlisted, Intended},
 		{"ZPOPMAX z", popped("-0"), popped("0"), Unlisted, Unlisted, Diverged},
 		{"ZPOPMAX z", popped("0"), popped("-0"), Unlisted, Unlisted, Unlisted},
-		{"GET k", popped("-0"), popped("0"), Unlisted, Unlisted, Unlisted},
+		{"ZUNION 1 z WITHSCORES", popped("-0"), popped("0"), Unlisted, Unlisted, Unlisted},
 		{"EVAL s 0", fail("WRONGTYPE a"), fail("ERR a"), Unlisted, Unlisted, Unlisted},
 	} {
 		for o, want := range map[oracle.Oracle]Verdict{oracle.Redis7: c.r7, oracle.Redis8: c.r8, oracle.Valkey: c.ofValkey} {

@@ -509,20 +509,17 @@ var fromValkey = []Difference{
 	{
 		Name:     "negative zero",
 		Cairn:    "A small sorted set stores a score of `-0` as `0`, even if a later member of the same `ZADD` makes it a `skiplist`.",
-		Note:     "The set is converted first, and keeps the sign.",
+		Note:     "The set is converted first, so the score stays `-0`.",
 		diverges: true,
 		match: func(x Exchange) bool {
-			name := strings.TrimPrefix(strings.ToLower(x.Args[0]), "b")
-			return strings.HasPrefix(name, "z") && keepsNegativeZero(x.Oracle, x.Cairn)
+			return x.is(storedScoreCommands...) && equalButForNegativeZero(x.Oracle, x.Cairn)
 		},
 	},
 	{
 		Name:  "last entry",
 		Cairn: "`XREAD` with the ID `+` returns the last entry that exists.",
-		Note:  "It returns nothing if no entry has the stream's last ID, as after `XDEL` or `XSETID`.",
-		match: func(x Exchange) bool {
-			return x.is("xread") && Has(x.Args, "+") && !x.Oracle.IsError() && len(x.Oracle.Elems) < len(x.Cairn.Elems)
-		},
+		Note:  "It omits a stream if no entry has its last ID, as after `XDEL` or `XSETID`.",
+		match: omitsLastEntry,
 	},
 }
 
@@ -751,10 +748,42 @@ func sameErrorCodes(a, b wire.Value) bool {
 	return a.Kind == b.Kind && a.Null == b.Null && a.Text == b.Text && slices.EqualFunc(a.Elems, b.Elems, sameErrorCodes)
 }
 
-// keepsNegativeZero reports whether two replies are equal, except that a has -0 where b has 0.
-func keepsNegativeZero(a, b wire.Value) bool {
+// omitsLastEntry reports whether two replies of XREAD are equal, except that the oracle omits
+// streams for which Cairn returns one entry for the ID +.
+func omitsLastEntry(x Exchange) bool {
+	if !x.is("xread") || x.Oracle.IsError() || x.Cairn.IsError() {
+		return false
+	}
+	streams := func(v wire.Value) (flat []wire.Value) { // keys alternate with entries, as in RESP3
+		if v.Kind == '%' {
+			return v.Elems
+		}
+		for _, pair := range v.Elems {
+			flat = append(flat, pair.Elems...)
+		}
+		return flat
+	}
+	operands := x.Args[1+slices.IndexFunc(x.Args, func(a string) bool { return strings.EqualFold(a, "streams") }):]
+	names, ids := operands[:len(operands)/2], operands[len(operands)/2:]
+	theirs, ours := streams(x.Oracle), streams(x.Cairn)
+	for ; len(ours) >= 2; ours = ours[2:] {
+		if len(theirs) >= 2 && slices.EqualFunc(theirs[:2], ours[:2], wire.Value.Equal) {
+			theirs = theirs[2:]
+		} else if i := slices.Index(names, ours[0].Text); i < 0 || ids[i] != "+" || len(ours[1].Elems) != 1 {
+			return false
+		}
+	}
+	return len(theirs) == 0
+}
+
+// storedScoreCommands return scores without computing them.
+var storedScoreCommands = strings.Fields(`bzmpop bzpopmax bzpopmin zmpop zmscore zpopmax zpopmin zrange zrangebyscore
+	zrank zrevrange zrevrangebyscore zrevrank zscore`)
+
+// equalButForNegativeZero reports whether two replies are equal if a may have -0 where b has 0.
+func equalButForNegativeZero(a, b wire.Value) bool {
 	return a.Kind == b.Kind && a.Null == b.Null && (a.Text == b.Text || a.Text == "-0" && b.Text == "0") &&
-		slices.EqualFunc(a.Elems, b.Elems, keepsNegativeZero)
+		slices.EqualFunc(a.Elems, b.Elems, equalButForNegativeZero)
 }
 
 // polygonWidth returns the degrees of longitude that the corners after BYPOLYGON span, or a

@@ -90,7 +90,7 @@ func hitsBug(o oracle.Oracle, args []string) bool {
 		// The arities differ, and an arity error aborts a transaction.
 		return (name == "zrank" || name == "zrevrank") && len(args) > 3 || differences.Is(args, "command", "getkeys", "getkeysandflags") && len(args) == 3
 	case o == oracle.Valkey && name == "hsetex" && len(args) > 1 && differences.Has(args[:2], "nx", "xx", "fnx", "fxx"):
-		return true // the oracle drops the key as an option, and publishes events for another one
+		return true // the oracle takes the key for an option, and publishes events for the wrong key
 	case o == oracle.Valkey:
 		// The oracle logs only the last expiry as an absolute time, and then cannot replay the
 		// command.

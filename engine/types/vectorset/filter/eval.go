@@ -39,7 +39,8 @@ func boolean(b bool) value {
 // maxNumberLen bounds the cost of converting a string to a number.
 const maxNumberLen = 255
 
-// parseNumber parses text as C's strtod does, so a number that overflows is infinite.
+// parseNumber parses text up to its first zero byte, as Redis does. A number that overflows is
+// infinite.
 func parseNumber(text []byte) (float64, bool) {
 	f, ok := types.ParseLimit(text)
 	return f, ok && len(text) > 0

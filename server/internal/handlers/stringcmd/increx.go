@@ -141,7 +141,7 @@ func increx(c *command.Ctx) {
 	case errors.Is(err, types.ErrNaN) && isInfinity(old):
 		c.Out.Error("ERR value cannot be Infinity")
 		return
-	case errors.Is(err, types.ErrNaN) && !isInfinity(o.By):
+	case errors.Is(err, types.ErrNaN):
 		c.Out.Error("ERR applied increment would be Infinity")
 		return
 	case err != nil:
