@@ -203,6 +203,9 @@ func testScan(t *testing.T, f fixture) {
 				t.Errorf("SCAN %s as %s found %d keys, want %d", options, user, got, want)
 			}
 		}
+		if got := len(c.scanAll("COUNT", "99999", "TYPE", "")); got != 0 {
+			t.Errorf("SCAN with an empty type as %s found %d keys", user, got)
+		}
 	}
 }
 

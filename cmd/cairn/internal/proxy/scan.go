@@ -26,6 +26,7 @@ type scanner struct {
 	cursor, end  uint64
 	count        int64 // the keys that remain to be examined
 	pattern, typ []byte
+	typed        bool // TYPE was given; an empty type selects no key
 	found        [][]byte
 }
 
@@ -95,7 +96,7 @@ func (sc *scanner) parseOptions(args [][]byte) bool {
 		case command.EqualFold(args[0], "match"):
 			sc.pattern = args[1]
 		case command.EqualFold(args[0], "type"):
-			sc.typ = args[1]
+			sc.typ, sc.typed = args[1], true
 		case command.EqualFold(args[0], "count"):
 			if sc.count, _ = resp.ParseInt(args[1]); sc.count < 1 {
 				return false
@@ -138,7 +139,7 @@ func (s *session) scanStep(sc *scanner, o *op) error {
 		return errMalformedReply
 	}
 	for _, entry := range entries {
-		if e := entry.elements(); len(e) > 1 && (len(sc.typ) == 0 || bytes.EqualFold(e[1].text(), sc.typ)) {
+		if e := entry.elements(); len(e) > 1 && (!sc.typed || bytes.EqualFold(e[1].text(), sc.typ)) {
 			sc.found = append(sc.found, e[0].text())
 		}
 	}
@@ -168,7 +169,7 @@ func (s *session) survey(sc *scanner, o *op, to uint64, options ...string) (map[
 // key-by-key migrations, and the owners first. It stops at the end of the owner's range of slots.
 func (s *session) plainScanStep(sc *scanner) error {
 	args := append(words("SCAN", strconv.FormatUint(sc.cursor, 10), "COUNT", strconv.FormatInt(sc.count, 10), "MATCH"), sc.pattern)
-	if len(sc.typ) > 0 {
+	if sc.typed {
 		args = append(args, []byte("TYPE"), sc.typ)
 	}
 	return s.withConfirmedView(func(v *view) error {

@@ -57,6 +57,7 @@ type ScanOptions struct {
 	Count int64
 	match func(name []byte) bool
 	typ   string
+	typed bool // TYPE was given; an empty type selects no key
 }
 
 // ParseScanArgs parses the arguments after the cursor.
@@ -76,7 +77,7 @@ func ParseScanArgs(c *command.Ctx, args [][]byte) (o ScanOptions, ok bool) {
 		case len(args) > 1 && command.EqualFold(args[0], "match"):
 			o.match = matcher(args[1])
 		case len(args) > 1 && command.EqualFold(args[0], "type"):
-			o.typ = string(args[1])
+			o.typ, o.typed = string(args[1]), true
 		default:
 			c.SyntaxError()
 			return o, false
@@ -95,12 +96,12 @@ func matcher(pattern []byte) func(name []byte) bool {
 
 // Filter returns the filter for the option MATCH.
 func (o *ScanOptions) Filter() engine.ScanFilter {
-	return engine.ScanFilter{Match: o.match, NamesOnly: o.typ == ""}
+	return engine.ScanFilter{Match: o.match, NamesOnly: !o.typed}
 }
 
 // HasType reports whether the option TYPE selects a key.
 func (o *ScanOptions) HasType(rec engine.Record) bool {
-	return o.typ == "" || strings.EqualFold(o.typ, types.TypeName(rec.Type))
+	return !o.typed || strings.EqualFold(o.typ, types.TypeName(rec.Type))
 }
 
 func scan(c *command.Ctx) {
