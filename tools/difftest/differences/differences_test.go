@@ -42,6 +42,8 @@ func TestJudge(t *testing.T) {
 		{"XREAD STREAMS x +", array(stream("x", none)), array(stream("x", one)), Unlisted, Unlisted, Unlisted},
 		{"XREAD STREAMS x y 0 +", none, array(stream("x", one)), Unlisted, Unlisted, Unlisted},
 		{"XREAD STREAMS x y + 0", array(stream("y", one)), array(stream("x", one), stream("y", one)), Unlisted, Unlisted, Intended},
+		{"CLIENT LIST ID 9 -1", fail("ERR client-id should be greater than 0"), bulk(""), Unlisted, Unlisted, Intended},
+		{"CLIENT KILL ID -1", fail("ERR client-id should be greater than 0"), one, Unlisted, Unlisted, Unlisted},
 		{"ZPOPMAX z", popped("-0"), popped("0"), Unlisted, Unlisted, Diverged},
 		{"ZPOPMAX z", popped("0"), popped("-0"), Unlisted, Unlisted, Unlisted},
 		{"ZUNION 1 z WITHSCORES", popped("-0"), popped("0"), Unlisted, Unlisted, Unlisted},

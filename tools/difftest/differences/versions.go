@@ -430,8 +430,11 @@ var fromValkey = []Difference{
 	},
 	{
 		Name:  "client filters",
-		Cairn: "`CLIENT LIST` and `CLIENT KILL` with a `DB` that does not exist match no client.",
+		Cairn: "`CLIENT LIST` and `CLIENT KILL` with a `DB` that does not exist match no client, as does `CLIENT LIST` with an `ID` below 1.",
 		Note:  "It is an error.",
+		match: func(x Exchange) bool {
+			return Is(x.Args, "client", "list") && fails(x.Oracle, "client-id should be greater than 0") && !x.Cairn.IsError()
+		},
 	},
 	{
 		Name:  "database permissions",

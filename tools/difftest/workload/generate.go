@@ -167,6 +167,7 @@ func (g *Generator) command() []string {
 	}
 	args := g.family().pick(g.rng).expand(g, nil)
 	g.distribute(args)
+	original := slices.Clone(args)
 	switch p := g.rng.IntN(100); {
 	case g.noMutation:
 	case p < 2:
@@ -180,7 +181,7 @@ func (g *Generator) command() []string {
 		args[i], args[j] = args[j], args[i]
 	}
 	if unsafeCommand(args) || hitsBug(g.oracle, args) || g.direct() && isNodeLocal(args) || g.proxy && g.needsStandalone(args) ||
-		g.namespace && revealsPrefix(args) ||
+		leavesKeyPool(original, args) || g.namespace && revealsPrefix(args) ||
 		g.noMutation && differences.Is(args, "config") || differences.Is(args, "config", "set") && (g.restarts && setsSize(args) || strings.Contains(strings.Join(args, ""), "\x00")) {
 		return []string{"PING"}
 	}

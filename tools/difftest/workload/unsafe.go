@@ -38,9 +38,17 @@ func unsafeCommand(args []string) bool {
 	switch name {
 	case "shutdown":
 		return true
-	case "config": // see the difference "encoding of long elements"
+	case "config": // see the differences "encoding of long elements" and "set-max-listpack-value"
 		for i := 3; i < len(args); i++ {
-			if n, _ := strconv.Atoi(args[i]); n > 64 && strings.HasSuffix(strings.ToLower(args[i-1]), "-max-listpack-value") {
+			directive := strings.ToLower(args[i-1])
+			n, err := strconv.Atoi(args[i])
+			if n > 64 && strings.HasSuffix(directive, "-max-listpack-value") || err != nil && directive == "set-max-listpack-value" {
+				return true
+			}
+		}
+	case "vadd": // see the difference "vector set arguments"
+		for i := 2; i < len(args); i++ {
+			if args[i] == "" && strings.EqualFold(args[i-1], "setattr") {
 				return true
 			}
 		}
@@ -76,6 +84,21 @@ func unsafeCommand(args []string) bool {
 		return len(args) > 1 && strings.HasPrefix(Untagged(args[1]), "lex") && slices.ContainsFunc(everySecond(args[2:]), func(score string) bool { return score != "0" })
 	}
 	return false
+}
+
+// leavesKeyPool reports whether a mutation has changed a key whose value cannot be compared in every
+// way: an array, a vector set, the input of SORT or stored distances. Such values have their own
+// pools of keys, on which the other commands are restricted.
+func leavesKeyPool(before, after []string) bool {
+	at := 1
+	switch name := strings.ToLower(before[0]); {
+	case name == "vadd", name == "sort", name == "sort_ro", strings.HasPrefix(name, "ar"):
+	case !differences.Has(before, "storedist"):
+		return false
+	case name != "geosearchstore":
+		at += slices.IndexFunc(before, func(a string) bool { return strings.EqualFold(a, "storedist") })
+	}
+	return at < min(len(before), len(after)) && before[at] != after[at]
 }
 
 // hitsBug reports whether a command triggers a bug or quirk of an oracle after which the servers

@@ -28,6 +28,9 @@ func TestMutationsThatCannotBeCompared(t *testing.T) {
 		"CONFIG SET zset-max-listpack-value 128 zset-max-listpack-entries 2":  true,
 		"CONFIG SET zset-max-listpack-entries 128 zset-max-listpack-value 64": false,
 
+		"CONFIG SET set-max-listpack-value 1kb": true,
+		"CONFIG SET set-max-listpack-value 8":   false,
+
 		"VSIM v VALUES 2 1 99999999999999999999":         true,
 		"VSIM v VALUES 2 1 9223372036854775808":          false,
 		"VSIM v VALUES 2 1 1e400":                        false,
@@ -54,6 +57,37 @@ func TestKeysThatValkeyTakesForOptions(t *testing.T) {
 	} {
 		if got := hitsBug(oracle.Valkey, strings.Fields(request)); got != want {
 			t.Errorf("%s: got %v, want %v", request, got, want)
+		}
+	}
+}
+
+func TestEmptyAttributesAreNotAdded(t *testing.T) {
+	t.Parallel()
+	for attributes, want := range map[string]bool{"": true, "{}": false} {
+		if got := unsafeCommand([]string{"VADD", "v", "VALUES", "1", "1", "e", "setattr", attributes}); got != want {
+			t.Errorf("%q: got %v, want %v", attributes, got, want)
+		}
+	}
+}
+
+func TestKeysStayInTheirPools(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		before, after string
+		want          bool
+	}{
+		{"ARSET a 0 x", "ARSET nan 0 x", true},
+		{"ARSET a 0 x", "ARSET a nan x", false},
+		{"ARSET a 0 x", "ARSET", false},
+		{"vadd v FP32 x e", "vadd e FP32 x v", true},
+		{"SORT sz", "SORT 0x10", true},
+		{"GEORADIUS g 1 1 1 m STOREDIST o", "GEORADIUS g 1 1 1 m STOREDIST nan", true},
+		{"GEORADIUS g 1 1 1 m STOREDIST o", "GEORADIUS g 1 1 nan m STOREDIST o", false},
+		{"GEOSEARCHSTORE o g STOREDIST", "GEOSEARCHSTORE nan g STOREDIST", true},
+		{"SET k v", "SET nan v", false},
+	} {
+		if got := leavesKeyPool(strings.Fields(c.before), strings.Fields(c.after)); got != c.want {
+			t.Errorf("%s to %s: got %v, want %v", c.before, c.after, got, c.want)
 		}
 	}
 }
