@@ -3,6 +3,7 @@ package script
 import (
 	"context"
 	"errors"
+	"math"
 	"runtime"
 	"strings"
 	"testing"
@@ -178,6 +179,19 @@ func TestAPIAddedAfterRedis7(t *testing.T) {
 	} {
 		if got, err := compileAndRun(t.Context(), t, code); got != want {
 			t.Errorf("%s: got %q, %v; want %q", code, got, err, want)
+		}
+	}
+}
+
+// TestNumbersAsArguments has the texts of Redis 8.8. A negated zero must remain a valid integer.
+func TestNumbersAsArguments(t *testing.T) {
+	t.Parallel()
+	for n, want := range map[float64]string{
+		math.Copysign(0, -1): "0", -7: "-7", 0.1: "0.1", 1e17: "100000000000000000",
+		1<<62 + 1<<61: "6917529027641082000", -1 << 63: "-9223372036854776000",
+	} {
+		if got := string(appendArgument(nil, n)); got != want {
+			t.Errorf("%g: got %s, want %s", n, got, want)
 		}
 	}
 }

@@ -1,8 +1,6 @@
 package script
 
 import (
-	"math"
-	"strconv"
 	"strings"
 
 	"github.com/cairndb/cairn/server/config"
@@ -150,8 +148,8 @@ func (r *run) reserve(t *lua.Thread) {
 
 // appendArgument appends a number, formatted as a command argument.
 func appendArgument(dst []byte, n float64) []byte {
-	if i := int64(n); float64(i) == n && i != math.MaxInt64 && (i != 0 || !math.Signbit(n)) {
-		return strconv.AppendInt(dst, i, 10)
+	if n == 0 { // commands such as INCRBY reject -0
+		return append(dst, '0')
 	}
 	return resp.AppendDouble(dst, n)
 }
