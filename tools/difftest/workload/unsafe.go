@@ -109,6 +109,11 @@ func hitsBug(o oracle.Oracle, args []string) bool {
 		return strings.Contains(strings.Join(args, ""), "\r\n")
 	case differences.Is(args, "command", "getkeys", "getkeysandflags") && slices.Contains(args, "1e400"):
 		return true // as a number of keys, the oracle reads it as 1
+	case o == oracle.Redis7 && name == "eval" && len(args) > 2 && strings.Contains(args[1], "tonumber"):
+		return slices.ContainsFunc(args[2:], func(a string) bool { // see the difference "scores"
+			f, _ := strconv.ParseFloat(a, 64)
+			return a == "-0" || math.Abs(f) >= 1e17
+		})
 	case o == oracle.Redis7:
 		// The arities differ, and an arity error aborts a transaction.
 		return (name == "zrank" || name == "zrevrank") && len(args) > 3 || differences.Is(args, "command", "getkeys", "getkeysandflags") && len(args) == 3

@@ -91,3 +91,17 @@ func TestKeysStayInTheirPools(t *testing.T) {
 		}
 	}
 }
+
+func TestNumbersThatRedis7FormatsDifferently(t *testing.T) {
+	t.Parallel()
+	for request, want := range map[string]bool{
+		"EVAL tonumber(ARGV[1]) 0 -0":                  true,
+		"EVAL tonumber(ARGV[1]) 0 9223372036854775807": true,
+		"EVAL tonumber(ARGV[1]) 0 0":                   false,
+		"EVAL ARGV[1] 0 -0":                            false,
+	} {
+		if got := hitsBug(oracle.Redis7, strings.Fields(request)); got != want {
+			t.Errorf("%s: got %v, want %v", request, got, want)
+		}
+	}
+}
