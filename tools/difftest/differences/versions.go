@@ -536,8 +536,8 @@ var fromRedis7 = []Difference{
 	},
 	{
 		Name:  "scores",
-		Cairn: "Numbers have a short exact form, as in Redis 8: `0.1`.",
-		Note:  "They have 17 digits: `0.10000000000000001`.",
+		Cairn: "Numbers have a short exact form, as in Redis 8: `0.1`. A script passes a negative zero to a command as `0`.",
+		Note:  "They have 17 digits: `0.10000000000000001`. A negative zero is passed as `-0`.",
 	},
 	{
 		Name:  "small sets",
