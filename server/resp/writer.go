@@ -3,6 +3,7 @@ package resp
 import (
 	"bytes"
 	"strconv"
+	"strings"
 
 	"github.com/tidwall/redcon"
 )
@@ -28,11 +29,11 @@ func (w *Writer) Simple(s string) {
 	}
 }
 
-// Error writes "-" + text: text starts with its code ("ERR …", "WRONGTYPE …"); CR and LF become
-// spaces.
+// Error writes "-" + text: text starts with its code ("ERR …", "WRONGTYPE …"). As in Redis, CR and
+// LF are dropped at the end and become spaces elsewhere.
 func (w *Writer) Error(text string) {
 	if w.Ensure(len(text)) {
-		w.Buf = redcon.AppendError(w.Buf, text)
+		w.Buf = redcon.AppendError(w.Buf, strings.TrimRight(text, "\r\n"))
 	}
 }
 

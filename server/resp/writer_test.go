@@ -15,6 +15,7 @@ func TestWriter(t *testing.T) {
 		{func(w *Writer) { w.OK() }, "+OK\r\n", "+OK\r\n"},
 		{func(w *Writer) { w.Simple("a\r\nb") }, "+a  b\r\n", "+a  b\r\n"},
 		{func(w *Writer) { w.Error("ERR a\r\nb") }, "-ERR a  b\r\n", "-ERR a  b\r\n"},
+		{func(w *Writer) { w.Error("ERR a \n\r\n") }, "-ERR a \r\n", "-ERR a \r\n"},
 		{func(w *Writer) { w.Int(-12) }, ":-12\r\n", ":-12\r\n"},
 		{func(w *Writer) { w.Bulk([]byte("0123456789")) }, "$10\r\n0123456789\r\n", "$10\r\n0123456789\r\n"},
 		{func(w *Writer) { w.BulkString("") }, "$0\r\n\r\n", "$0\r\n\r\n"},
