@@ -70,7 +70,24 @@ func (g *Generator) batch() []Step {
 			steps = append(steps, Step{Conn: conn, Args: s.Args})
 		}
 	}
-	return append(steps, Step{Conn: conn, Args: []string{"EXEC"}})
+	return append(withoutEarlyEvalSHA(steps), Step{Conn: conn, Args: []string{"EXEC"}})
+}
+
+// withoutEarlyEvalSHA removes each EVALSHA that precedes an EVAL, because all parts of a split
+// transaction can use its scripts.
+func withoutEarlyEvalSHA(steps []Step) []Step {
+	evalFollows := false
+	for i := len(steps) - 1; i >= 0; i-- {
+		switch strings.ToLower(steps[i].Args[0]) {
+		case "eval", "eval_ro":
+			evalFollows = true
+		case "evalsha", "evalsha_ro":
+			if evalFollows {
+				steps = slices.Delete(steps, i, i+1)
+			}
+		}
+	}
+	return steps
 }
 
 // Databases is the number of databases that the servers must have.

@@ -30,6 +30,21 @@ func TestSeedDeterminesSteps(t *testing.T) {
 	}
 }
 
+func TestWithoutEarlyEvalSHA(t *testing.T) {
+	t.Parallel()
+	var steps []Step
+	for name := range strings.FieldsSeq("EVALSHA GET eval evalsha_ro EVALSHA EVAL_RO EVALSHA GET") {
+		steps = append(steps, Step{Args: []string{name}})
+	}
+	var names []string
+	for _, s := range withoutEarlyEvalSHA(steps) {
+		names = append(names, s.Args...)
+	}
+	if got, want := strings.Join(names, " "), "GET eval EVAL_RO EVALSHA GET"; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
 func TestTemplate(t *testing.T) {
 	t.Parallel()
 	const line = "A (B C|D|@8 E)+ [@8v F] #G{1}"

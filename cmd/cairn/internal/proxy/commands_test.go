@@ -117,6 +117,13 @@ func testSplitTransactions(t *testing.T, f fixture) {
 		` + spanning + `PUBLISH c m => -CROSSSLOT ...; EXEC => -EXECABORT ...
 		WATCH a => OK; MULTI => OK; INCR b => -CROSSSLOT ...; EXEC => -EXECABORT ...
 		AUTH single x => OK; ` + spanning + `EXEC => -EXECABORT ...'multi'...; MGET a b => [2 4]`)
+
+	const sha = "e0e1f9fabfc9d4800c877a703b823ac0578ff8db" // of "return 1"
+	for _, eval := range []string{"EVAL", "EVAL_RO"} {
+		connect(t, p.addr).play(`AUTH cache x => OK; SCRIPT FLUSH => OK
+			MULTI => OK; GET c => QUEUED; ` + eval + ` return~~1 1 a => QUEUED
+			EVALSHA ` + sha + ` 1 b => QUEUED; EVALSHA_RO ` + sha + ` 1 c => QUEUED; EXEC => [nil 1 1 1]`)
+	}
 }
 
 func testFailedSelect(t *testing.T, f fixture) {

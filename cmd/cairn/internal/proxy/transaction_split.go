@@ -33,6 +33,10 @@ func (s *session) execSplit(t *transaction) error {
 	if err != nil {
 		return abortedBy(err.Error())
 	}
+	// An EVALSHA may need the script of an EVAL in another part.
+	for i, r := range t.routes {
+		s.scripts.observe(r, t.requests[i])
+	}
 	if err := s.attemptParts(parts); err != nil {
 		return err
 	}
@@ -49,8 +53,7 @@ func (s *session) execSplit(t *transaction) error {
 		return parts[0].err
 	}
 	writeHeader(s.out, '*', int64(len(commands)))
-	for i, c := range commands {
-		s.scripts.observe(t.routes[i], t.requests[i])
+	for _, c := range commands {
 		if err := s.writeSplitResult(c); err != nil {
 			return err
 		}
