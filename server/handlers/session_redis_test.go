@@ -266,6 +266,9 @@ var sameAsRedis = map[string]string{
 		ZADD z inf a -inf b 0.1 c -0 d
 		DEBUG DIGEST-VALUE z
 		DEBUG ERROR "MY error"
+		DEBUG ERROR "MY error\r\n"
+		EXPIRE z 1 "option\r\n"
+		EVAL "return {err=ARGV[1]}" 0 "MY error\r\n"
 		DEBUG PROTOCOL string
 		DEBUG PROTOCOL integer
 		DEBUG PROTOCOL double
@@ -336,7 +339,7 @@ func TestSameAsRedis(t *testing.T) {
 func compare(t *testing.T, theirs *wire.Conn, ours *commandtest.Client, line string) {
 	t.Helper()
 	line, shape := strings.CutPrefix(strings.TrimSpace(line), "~")
-	args := commandtest.SplitLine(line)
+	args := commandtest.SplitLine(strings.ReplaceAll(line, `\r\n`, "\r\n"))
 	want, err := theirs.Do(args...)
 	if err != nil {
 		t.Fatalf("%s: Redis: %v", line, err)

@@ -4,6 +4,7 @@ import (
 	"encoding/hex"
 	"math"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/cairndb/cairn/engine/types"
@@ -104,7 +105,10 @@ func debugSetActiveExpire(c *command.Ctx) {
 	c.Out.OK()
 }
 
-func debugError(c *command.Ctx) { c.Out.Error(string(c.Args[2])) }
+// debugError keeps the length of its argument: Redis does not trim line breaks from this error.
+func debugError(c *command.Ctx) {
+	c.Out.Error(strings.NewReplacer("\r", " ", "\n", " ").Replace(string(c.Args[2])))
+}
 
 func debugDigestValue(c *command.Ctx) {
 	c.Txn.NotifyMisses(false)
