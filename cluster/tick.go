@@ -12,7 +12,7 @@ const (
 	tickInterval     = 100 * time.Millisecond
 	maxTickInterval  = 300 * time.Millisecond // in a large cluster
 	idleTickInterval = time.Second
-	// saveInterval is the minimum time between two deferred saves. Replacing the file takes two
+	// saveInterval is the usual time between two deferred saves. Replacing the file takes two
 	// syncs and blocks SETSLOT's appends.
 	saveInterval = 3 * time.Second
 	// offsetInterval is how often this node's log offset is updated in its record. It is multiplied
@@ -25,6 +25,7 @@ func (c *Cluster) run() {
 	timer := time.NewTimer(tickInterval)
 	defer timer.Stop()
 	var lastTick, lastSave, lastOffset time.Time
+	var hadPeers bool // at lastSave
 	for {
 		factor := time.Duration(c.View().SizeFactor())
 		interval := min(tickInterval*factor, maxTickInterval)
@@ -48,8 +49,9 @@ func (c *Cluster) run() {
 		if idle := c.tick(); idle {
 			interval = idleTickInterval
 		}
-		if time.Since(lastSave) >= saveInterval {
-			lastSave = time.Now()
+		// After a crash, the saved shard peers decide whether the node may cut a corrupt log.
+		if hasPeers := c.View().HasShardPeers(); hasPeers != hadPeers || time.Since(lastSave) >= saveInterval {
+			lastSave, hadPeers = time.Now(), hasPeers
 			c.table.SaveDeferred()
 		}
 		timer.Reset(interval)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/cairndb/cairn/cluster"
 	"github.com/cairndb/cairn/tools/poll"
 )
 
@@ -118,6 +119,26 @@ func TestLogRepairNeedsAnotherCopy(t *testing.T) {
 			})
 		})
 	}
+}
+
+// TestShardPeersAreSavedPromptly checks the fact that decides whether a killed node repairs its log.
+func TestShardPeersAreSavedPromptly(t *testing.T) {
+	skipVariant(t)
+	Run(t, func(t *testing.T, s *Sim) {
+		nodes := formShards(t, s.StartNodes(3), 2)
+		primary, replica := nodes[0], nodes[2]
+		for i := 1; i <= 6; i++ {
+			want := i%2 == 0
+			follow(t, replica, nodes[i%2])
+			poll.Until(t, "the primary knows of the change", func() bool {
+				return strings.Contains(do(t, primary, "CLUSTER", "NODES"), "slave "+idOf(t, primary)) == want
+			})
+			time.Sleep(300 * time.Millisecond)
+			if got := cluster.HasShardPeers(primary.Disk, path.Join(DataDir, "nodes.conf")); got != want {
+				t.Fatalf("change %d: nodes.conf lists a replica: %v, want %v", i, got, want)
+			}
+		}
+	})
 }
 
 func TestSlowMigrationYieldsItsLog(t *testing.T) {
