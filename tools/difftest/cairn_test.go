@@ -106,6 +106,35 @@ func TestIntendedAbortIsNotReported(t *testing.T) {
 	}
 }
 
+// TestResetEndsStateCheck uses an intended difference that only the final comparison of all keys
+// reveals. The reset that follows deletes the keys that RANDOMKEY was expected to return.
+func TestResetEndsStateCheck(t *testing.T) {
+	testnode.Parallel(t)
+	c := &comparison{
+		redis: &server{node: startOracle(t, testnode.Valkey(t))}, cairn: &server{node: testnode.StartCairn(t)},
+		oracle: oracle.Valkey,
+	}
+	d, err := c.runCase([]step{command("ZADD", "z", "-0", "a", "1", strings.Repeat("b", 65))})
+	if d != nil || err != nil || c.resets != 1 {
+		t.Errorf("difference %v, error %v, %d resets; want one reset", d, err, c.resets)
+	}
+}
+
+// TestEncodingAfterSort creates a sorted set under the name of a list or a set, as a script can.
+func TestEncodingAfterSort(t *testing.T) {
+	testnode.Parallel(t)
+	c := &comparison{
+		redis: &server{node: testnode.StartRedis(t)}, cairn: &server{node: testnode.StartCairn(t)},
+		oracle: oracle.Redis7,
+	}
+	for _, k := range []string{"l0", "l1", "ll", "s:0", "s:1", "ss"} {
+		d, err := c.runCase([]step{command("ZADD", k, "1", "a"), command("SORT", k, "ALPHA")})
+		if d != nil || err != nil {
+			t.Errorf("%s: difference %v, error %v", k, d, err)
+		}
+	}
+}
+
 // TestThrottledLoginIsCompared checks that the tester waits for the reply to a delayed login.
 func TestThrottledLoginIsCompared(t *testing.T) {
 	testnode.Parallel(t)

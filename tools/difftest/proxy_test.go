@@ -2,6 +2,8 @@ package main
 
 import (
 	"bytes"
+	"crypto/sha1"
+	"fmt"
 	"testing"
 
 	"github.com/cairndb/cairn/tools/difftest/oracle"
@@ -36,6 +38,28 @@ func TestOneShardProxyAgainstRedis(t *testing.T) {
 	o := campaignOptions(t, soak.Size[uint64](1000, 5000), 500)
 	o.events = true
 	compareProxy(t, testnode.Peer(t, "redis-server"), proxySetup{shards: 1}, o)
+}
+
+// TestProxyRestartFlushesScripts names a script on another shard than the one that ran it, after
+// the proxy has lost its copy.
+func TestProxyRestartFlushesScripts(t *testing.T) {
+	testnode.Parallel(t)
+	setup := proxySetup{shards: 2}
+	proxy, err := startProxy(testnode.Binary(t), t.TempDir(), setup)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(proxy.kill)
+	c := &comparison{redis: &server{node: testnode.StartRedis(t)}, cairn: proxy, oracle: oracle.Redis7}
+	const script = "return 1"
+	tags := setup.tags(0)
+	if d, err := c.runCase([]step{
+		command("EVAL", script, "1", tags[0]),
+		{Kind: workload.Restart, Args: []string{"TERM"}},
+		command("EVALSHA", fmt.Sprintf("%x", sha1.Sum([]byte(script))), "1", tags[1]),
+	}); d != nil || err != nil {
+		t.Errorf("difference %v, error %v", d, err)
+	}
 }
 
 func compareProxy(t *testing.T, program string, setup proxySetup, o options) {

@@ -518,7 +518,13 @@ func (s *server) scan(st step) ([]string, error) {
 func (c *comparison) restart(kill bool) error {
 	clear(c.sessions[:])
 	if c.cairn.proxied() {
-		return errors.Join(c.cairn.node.Restart(kill), c.redis.dialAll(), c.cairn.dialAll(), c.subscribe())
+		if err := errors.Join(c.cairn.node.Restart(kill), c.redis.dialAll(), c.cairn.dialAll()); err != nil {
+			return err
+		}
+		// A restarted Redis would have lost all scripts; here the shards keep those they have run.
+		_, err1 := c.redis.conns[0].Must("SCRIPT", "FLUSH")
+		_, err2 := c.cairn.conns[0].Must("SCRIPT", "FLUSH")
+		return errors.Join(err1, err2, c.subscribe())
 	}
 	c.restarted = true
 	if c.cairn.cluster != nil {

@@ -28,7 +28,9 @@ func (c *comparison) compareState(index int) (*difference, error) {
 		if err != nil {
 			return nil, err
 		}
-		if d, err := c.run(c.keySteps(keys.Strings()), index); d != nil || err != nil {
+		// A reset leaves no keys to compare.
+		resets := c.resets
+		if d, err := c.run(c.keySteps(keys.Strings()), index); d != nil || err != nil || c.resets > resets {
 			return d, err
 		}
 		if d, err := c.checkRandomFields(keys.Strings(), index); d != nil || err != nil {
