@@ -59,6 +59,26 @@ func TestFindsDifferences(t *testing.T) {
 	}
 }
 
+func TestExpiredIdempotentIDs(t *testing.T) {
+	t.Parallel()
+	info := func(first, tracked string) wire.Value {
+		return wire.Value{Kind: '*', Elems: []wire.Value{
+			{Kind: '$', Text: "recorded-first-entry-id"}, {Kind: '$', Text: first},
+			{Kind: '$', Text: "pids-tracked"}, {Kind: ':', Text: tracked},
+			{Kind: '$', Text: "iids-tracked"}, {Kind: ':', Text: tracked},
+		}}
+	}
+	for _, c := range []struct {
+		first, redis, cairn string
+		want                bool
+	}{{"9-0", "0", "1", true}, {"9-0", "1", "0", false}, {"99999999999999-0", "0", "1", false}} {
+		args := []string{"XINFO", "STREAM", "x"}
+		if got := same(oracle.Redis8, args, info(c.first, c.redis), info(c.first, c.cairn)); got != c.want {
+			t.Errorf("%+v: got %v", c, got)
+		}
+	}
+}
+
 func TestSame(t *testing.T) {
 	testnode.Parallel(t)
 	num := func(s string) wire.Value { return wire.Value{Kind: ':', Text: s} }

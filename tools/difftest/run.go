@@ -166,7 +166,8 @@ func (c *comparison) prepare() error {
 			}
 		}
 		// hz determines how often Redis checks for timeouts.
-		for _, args := range [][]string{{"CONFIG", "RESETSTAT"}, {"CONFIG", "SET", "hz", "100"}, c.packing()} {
+		settings := slices.Concat([]string{"CONFIG", "SET", "hz", "100"}, workload.StartSizes)
+		for _, args := range [][]string{{"CONFIG", "RESETSTAT"}, settings, c.packing()} {
 			if err := s.administer(args...); err != nil {
 				return err
 			}
@@ -521,7 +522,7 @@ func (c *comparison) restart(kill bool) error {
 		if err := errors.Join(c.cairn.node.Restart(kill), c.redis.dialAll(), c.cairn.dialAll()); err != nil {
 			return err
 		}
-		// A restarted Redis would have lost all scripts; here the shards keep those they have run.
+		// The proxy has lost its scripts, like a restarted Redis, but the other servers have not.
 		_, err1 := c.redis.conns[0].Must("SCRIPT", "FLUSH")
 		_, err2 := c.cairn.conns[0].Must("SCRIPT", "FLUSH")
 		return errors.Join(err1, err2, c.subscribe())

@@ -3,6 +3,8 @@ package main
 import (
 	"slices"
 	"strconv"
+	"strings"
+	"time"
 
 	"github.com/cairndb/cairn/server/wire"
 	"github.com/cairndb/cairn/tools/difftest/differences"
@@ -89,12 +91,21 @@ func (s streamInfo) sameMap(redis, cairn wire.Value) bool {
 		if unused, optional := onDemand[name]; !ok && optional && a.Text == unused {
 			continue
 		}
-		if !ok || !s.sameField(name, a, b) {
+		if !ok || !s.sameField(name, a, b) && !countsExpired(name, want, a, b) {
 			return false
 		}
 		delete(got, name)
 	}
 	return redis.Kind == cairn.Kind && (len(got) == 0 || s.oracle == oracle.Redis7)
+}
+
+// countsExpired reports whether a field differs because Redis has already dropped idempotent IDs.
+// They expire by the time in their entry's ID, so XIDMPRECORD can record one that is long overdue.
+func countsExpired(name string, stream map[string]wire.Value, redis, cairn wire.Value) bool {
+	ms, _, _ := strings.Cut(stream["recorded-first-entry-id"].Text, "-")
+	first, err := strconv.ParseInt(ms, 10, 64)
+	return (name == "pids-tracked" || name == "iids-tracked") && redis.Int() < cairn.Int() &&
+		err == nil && first < time.Now().Add(-24*time.Hour).UnixMilli()
 }
 
 func (s streamInfo) sameField(name string, a, b wire.Value) bool {

@@ -13,9 +13,7 @@ import (
 // the middle.
 func (g *Generator) Steps(n int, restart string) []Step {
 	steps := []Step{{Conn: 1, Args: []string{"HELLO", "3"}}}
-	if g.restarts = restart != "" && !g.clustered() && !g.proxy; g.restarts {
-		steps = append(steps, Step{Args: slices.Concat([]string{"CONFIG", "SET"}, startSizes)})
-	}
+	g.restarts = restart != "" && !g.clustered() && !g.proxy
 	for len(steps) < n {
 		if restart != "" && len(steps) >= n/2 {
 			steps = append(steps, Step{Kind: Restart, Args: []string{restart}}, Step{Conn: 1, Args: []string{"HELLO", "3"}})
@@ -180,19 +178,20 @@ func (g *Generator) command() []string {
 		i, j := 1+g.rng.IntN(len(args)-1), 1+g.rng.IntN(len(args)-1)
 		args[i], args[j] = args[j], args[i]
 	}
-	if unsafeCommand(args) || hitsBug(g.oracle, args) || g.direct() && isNodeLocal(args) || g.proxy && g.needsStandalone(args) ||
-		leavesKeyPool(original, args) || g.namespace && revealsPrefix(args) ||
+	if unsafeCommand(args) || hitsBug(g.oracle, args) || g.direct() && (isNodeLocal(args) || g.escapesSlotCheck(args)) ||
+		g.proxy && g.needsStandalone(args) || leavesKeyPool(original, args) || g.namespace && revealsPrefix(args) ||
 		g.noMutation && differences.Is(args, "config") || differences.Is(args, "config", "set") && (g.restarts && setsSize(args) || strings.Contains(strings.Join(args, ""), "\x00")) {
 		return []string{"PING"}
 	}
 	return args
 }
 
-// startSizes holds the startup values of the directives that size Redis's stream nodes.
-var startSizes = []string{"stream-node-max-entries", "100", "stream-node-max-bytes", "4096"}
+// StartSizes holds the startup values of the directives that size Redis's stream nodes. A case must
+// start with them.
+var StartSizes = []string{"stream-node-max-entries", "100", "stream-node-max-bytes", "4096"}
 
 func setsSize(args []string) bool {
-	return differences.Is(args, "config", "set") && slices.ContainsFunc(args, func(a string) bool { return slices.Contains(startSizes, strings.ToLower(a)) })
+	return differences.Is(args, "config", "set") && slices.ContainsFunc(args, func(a string) bool { return slices.Contains(StartSizes, strings.ToLower(a)) })
 }
 
 func (g *Generator) clustered() bool { return len(g.tags) > 0 }

@@ -18,6 +18,19 @@ func isNodeLocal(args []string) bool {
 		(differences.Is(args, "xadd") || differences.Is(args, "xtrim")) && slices.Contains(args, "~") || differences.Has(args, "idmp", "idmpauto")
 }
 
+// escapesSlotCheck reports whether a mutation has moved a key of MSETEX to another slot, which
+// Valkey does not reject.
+func (g *Generator) escapesSlotCheck(args []string) bool {
+	if g.oracle != oracle.Valkey || !differences.Is(args, "msetex") || len(args) < 2 {
+		return false
+	}
+	n, _ := strconv.Atoi(args[1])
+	keys := everySecond(args[2:])
+	return n > 1 && n <= len(keys) && slices.ContainsFunc(keys[:n], func(key string) bool {
+		return !strings.HasPrefix(key, g.tagged(""))
+	})
+}
+
 const minInt64 = "-9223372036854775808"
 
 // unsafeCommand reports whether a mutated command would break the comparison.

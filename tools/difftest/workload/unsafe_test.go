@@ -48,6 +48,20 @@ func TestMutationsThatCannotBeCompared(t *testing.T) {
 	}
 }
 
+func TestValkeyGetsNoMSetExAcrossSlots(t *testing.T) {
+	t.Parallel()
+	g := New(Options{Seed: 1, Oracle: oracle.Valkey, Families: []string{"strings"}, Tags: []string{"a"}})
+	for range 20_000 {
+		args := g.command()
+		if !strings.EqualFold(args[0], "msetex") || len(args) < 6 || args[1] != "2" {
+			continue
+		}
+		if !strings.HasPrefix(args[2], "{a}") || !strings.HasPrefix(args[4], "{a}") {
+			t.Fatalf("generated %q", args)
+		}
+	}
+}
+
 func TestKeysThatValkeyTakesForOptions(t *testing.T) {
 	t.Parallel()
 	for request, want := range map[string]bool{
