@@ -102,11 +102,24 @@ func withoutRedirection(text string) string {
 // prepareScript sets o.script. It also keeps scripts that publish from running concurrently in
 // different slots, which could reorder their messages.
 func (s *session) prepareScript(r *route, o *op) error {
-	known := s.scripts.observe(r, o.args)
+	known, isNew := s.scripts.observe(r, o.args)
 	o.script = s.scripts.neededBy(r, o.args)
+	// A round's scripts are loaded before it is sent, so an earlier EVALSHA would find this one.
+	if isNew && s.roundNames(known) {
+		if err := s.runRound(); err != nil {
+			return err
+		}
+	}
 	if known = cmp.Or(known, o.script); known == nil || !known.publishes || s.publisherSlot == o.slot {
 		return nil
 	}
 	s.publisherSlot = o.slot
 	return s.runRound()
+}
+
+// roundNames reports whether a waiting request names a script by its SHA-1.
+func (s *session) roundNames(sc *script) bool {
+	return s.round != nil && slices.ContainsFunc(s.round.ops, func(o op) bool {
+		return o.effect&runsScript != 0 && s.scripts.find(o.args[1]) == sc
+	})
 }

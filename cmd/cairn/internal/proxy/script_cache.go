@@ -31,17 +31,17 @@ type script struct {
 }
 
 // add evicts random scripts if the cache is full.
-func (c *scriptCache) add(body []byte) *script {
+func (c *scriptCache) add(body []byte) (_ *script, isNew bool) {
 	sum := sha1.Sum(body)
 	if sc := c.get(sum); sc != nil || len(body) > maxCachedScript {
-		return sc
+		return sc, false
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.bySHA == nil {
 		c.bySHA = map[[sha1.Size]byte]*script{}
 	} else if sc := c.bySHA[sum]; sc != nil {
-		return sc
+		return sc, false
 	}
 	c.bytes += len(body) + opBytes
 	for other, sc := range c.bySHA {
@@ -53,7 +53,7 @@ func (c *scriptCache) add(body []byte) *script {
 	}
 	c.lastID++
 	c.bySHA[sum] = &script{c.lastID, bytes.Clone(body), bytes.Contains(bytes.ToLower(body), []byte("publish"))}
-	return c.bySHA[sum]
+	return c.bySHA[sum], true
 }
 
 func (c *scriptCache) get(sum [sha1.Size]byte) *script {
@@ -75,7 +75,7 @@ func (c *scriptCache) find(sha []byte) *script {
 }
 
 // observe does to the cache what a request does to a node's. It returns the script of EVAL, or nil.
-func (c *scriptCache) observe(r *route, args [][]byte) *script {
+func (c *scriptCache) observe(r *route, args [][]byte) (_ *script, isNew bool) {
 	switch r.Name {
 	case "eval", "eval_ro":
 		if _, err := r.KeysOf(nil, args); err == nil {
@@ -88,7 +88,7 @@ func (c *scriptCache) observe(r *route, args [][]byte) *script {
 		defer c.mu.Unlock()
 		c.bySHA, c.bytes = nil, 0
 	}
-	return nil
+	return nil, false
 }
 
 // neededBy returns the script that a request names, or nil.
