@@ -136,14 +136,14 @@ func TestResetRestoresStreamNodeSize(t *testing.T) {
 	}
 }
 
-// TestEncodingAfterSort creates a sorted set under a list's name, as a script can.
+// TestEncodingAfterSort creates a sorted set under the name of a list or a set.
 func TestEncodingAfterSort(t *testing.T) {
 	testnode.Parallel(t)
 	c := &comparison{
 		redis: &server{node: testnode.StartRedis(t)}, cairn: &server{node: testnode.StartCairn(t)},
 		oracle: oracle.Redis7,
 	}
-	for _, k := range []string{"l0", "l1", "l2", "l3", "{t}l", "ll"} {
+	for _, k := range []string{"l0", "l1", "l2", "l3", "{t}l", "ll", "s:0", "s:1"} {
 		d, err := c.runCase([]step{command("ZADD", k, "1", "a"), command("SORT", k, "ALPHA")})
 		if d != nil || err != nil {
 			t.Errorf("%s: difference %v, error %v", k, d, err)

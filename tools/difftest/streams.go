@@ -100,7 +100,7 @@ func (s streamInfo) sameMap(redis, cairn wire.Value) bool {
 }
 
 // countsExpired reports whether a field differs because Redis has already dropped idempotent IDs.
-// They expire by the time in their entry's ID, so XIDMPRECORD can record one that is long overdue.
+// Their expiry is computed from the entry's ID, so XIDMPRECORD can record one that is overdue.
 func countsExpired(name string, stream map[string]wire.Value, redis, cairn wire.Value) bool {
 	ms, _, _ := strings.Cut(stream["recorded-first-entry-id"].Text, "-")
 	first, err := strconv.ParseInt(ms, 10, 64)

@@ -127,8 +127,8 @@ var dataTypes = []Difference{
 		Note:     "Reads do not modify data.",
 		match: func(x Exchange) bool {
 			// These are the only sorted sets that the tester passes to SORT; a script can create
-			// one under a list's name.
-			sorted := []string{"sz", "l0", "l1", "l2", "l3", "{t}l", "ll"}
+			// one under a list's name, and a mutated COPY under a set's.
+			sorted := []string{"sz", "l0", "l1", "l2", "l3", "{t}l", "ll", "s:0", "s:1"}
 			return x.encodings("skiplist", "listpack") && slices.ContainsFunc(sorted, func(name string) bool {
 				return strings.HasSuffix(x.Args[2], name)
 			})

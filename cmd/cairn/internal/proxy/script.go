@@ -105,7 +105,7 @@ func (s *session) prepareScript(r *route, o *op) error {
 	known, isNew := s.scripts.observe(r, o.args)
 	o.script = s.scripts.neededBy(r, o.args)
 	// A round's scripts are loaded before it is sent, so an earlier EVALSHA would find this one.
-	if isNew && s.roundNames(known) {
+	if isNew && s.roundReferences(known) {
 		if err := s.runRound(); err != nil {
 			return err
 		}
@@ -117,9 +117,9 @@ func (s *session) prepareScript(r *route, o *op) error {
 	return s.runRound()
 }
 
-// roundNames reports whether a waiting request names a script by its SHA-1.
-func (s *session) roundNames(sc *script) bool {
+// roundReferences reports whether a waiting request names a script by its SHA-1.
+func (s *session) roundReferences(sc *script) bool {
 	return s.round != nil && slices.ContainsFunc(s.round.ops, func(o op) bool {
-		return o.effect&runsScript != 0 && s.scripts.find(o.args[1]) == sc
+		return o.effect&runsScript != 0 && o.script == nil && s.scripts.find(o.args[1]) == sc
 	})
 }

@@ -74,7 +74,8 @@ func (c *scriptCache) find(sha []byte) *script {
 	return c.get(sum)
 }
 
-// observe does to the cache what a request does to a node's. It returns the script of EVAL, or nil.
+// observe does to the cache what a request does to a node's. For EVAL, it returns the script and
+// whether it had to add it.
 func (c *scriptCache) observe(r *route, args [][]byte) (_ *script, isNew bool) {
 	switch r.Name {
 	case "eval", "eval_ro":
