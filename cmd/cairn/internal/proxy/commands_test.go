@@ -203,6 +203,7 @@ func testScan(t *testing.T, f fixture) {
 	f.onNodes(t, "ACL SETUSER scanner on nopass ~k1* +scan => OK")
 	c := connect(t, f.addr)
 	c.play("RPUSH list x => 1; SCAN 0 => [0 [list]]; SCAN x => -ERR invalid cursor; SCAN 0 COUNT 0 => -ERR syntax error")
+	c.play("SCAN \x00 => [0 [list]]; SCAN 0\x00x => [0 [list]]; SCAN -+0 => -ERR invalid cursor")
 	fill(c, "k", 500)
 	for _, user := range []string{"default", "scanner"} {
 		c.play("AUTH " + user + " x => OK")

@@ -34,9 +34,13 @@ type scanner struct {
 var errNeedsPlainScan = errors.New("CAIRN.KEYS SCAN is restricted")
 
 func (s *session) scan(_ *route, args [][]byte) error {
-	text, negative := strings.CutPrefix(string(args[1]), "-")
-	cursor, err := strconv.ParseUint(strings.TrimPrefix(text, "+"), 10, 64)
-	if err != nil && len(args[1]) > 0 {
+	text := string(resp.CString(args[1]))
+	digits, negative := strings.CutPrefix(text, "-")
+	if !negative {
+		digits = strings.TrimPrefix(text, "+")
+	}
+	cursor, err := strconv.ParseUint(digits, 10, 64)
+	if err != nil && text != "" {
 		return s.refuse(resp.ErrCursor)
 	}
 	sc := &scanner{cursor: cursor, count: 10, pattern: []byte("*")}
