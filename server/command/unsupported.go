@@ -112,7 +112,8 @@ const maxQuoted = 128
 func (t *Table) UnknownCommand(args [][]byte, container *Command) string {
 	if container != nil {
 		name := string(resp.CString(args[1]))
-		return fmt.Sprintf("ERR unknown subcommand '%.128s'%s. Try %s HELP.", name, t.unsupportedNote(container.Name+"|"+name), strings.ToUpper(container.Name))
+		return fmt.Sprintf("ERR unknown subcommand '%s'%s. Try %s HELP.", name[:min(len(name), maxQuoted)],
+			t.unsupportedNote(container.Name+"|"+name), strings.ToUpper(container.Name))
 	}
 	name := string(resp.CString(args[0]))
 	if text := t.unsupportedNote(name); text != "" {

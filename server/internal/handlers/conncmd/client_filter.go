@@ -197,7 +197,7 @@ func clientText(name string) func(*clients.Client) string {
 func filterDB(arg []byte, name string, databases int) (db int, problem string) {
 	n, ok := types.ParseInt(arg)
 	switch {
-	case !ok:
+	case !ok || n != int64(int32(n)):
 		return 0, strings.ToUpper(name) + " is not an integer or out of range"
 	case n < 0 || n >= int64(databases) && name == "not-db":
 		return 0, fmt.Sprintf("%s number should be between 0 and %d", strings.ToUpper(name), databases-1)
