@@ -72,6 +72,11 @@ func (c *comparison) agree(args []string, redis, cairn wire.Value) bool {
 			redis, cairn = without(rebuilt, redis), without(rebuilt, cairn)
 		}
 	}
+	// See the intended difference "encoding of stored sets".
+	if c.storedSet && differences.Is(args, "object", "encoding") && redis.Text == "hashtable" && cairn.Text == "listpack" {
+		c.diverged = true
+		return true
+	}
 	return same(c.oracle, args, redis, cairn) || c.intended(args, redis, cairn)
 }
 
@@ -86,6 +91,10 @@ func (c *comparison) intended(args []string, redis, cairn wire.Value) bool {
 func (c *comparison) executed(x differences.Exchange) {
 	c.recent = append(c.recent, x)
 	c.nacked = c.nacked || differences.Is(x.Args, "xnack") && x.Oracle.Kind == ':' && x.Oracle.Text != "0"
+	if !x.Oracle.IsError() {
+		c.fewInts = c.fewInts || differences.Is(x.Args, "config", "set") && differences.Has(x.Args, "set-max-intset-entries") && slices.Contains(x.Args, "3")
+		c.storedSet = c.storedSet || c.fewInts && (differences.Is(x.Args, "sunionstore") || differences.Is(x.Args, "sdiffstore"))
+	}
 	if c.replyStats != nil {
 		c.replyStats.add(x.Args, x.Oracle)
 	}

@@ -151,6 +151,44 @@ func TestEncodingAfterSort(t *testing.T) {
 	}
 }
 
+// TestEncodingOfStoredUnion repeats a case whose result in Redis depends on the random order of a
+// hash table.
+func TestEncodingOfStoredUnion(t *testing.T) {
+	testnode.Parallel(t)
+	c := &comparison{
+		redis: &server{node: startOracle(t, testnode.Redis8(t))}, cairn: &server{node: testnode.StartCairn(t)},
+		oracle: oracle.Redis8,
+	}
+	for i := range 30 {
+		add := []string{"SADD", "s:0", "m" + strconv.Itoa(i)}
+		for j := range 7 {
+			add = append(add, strconv.Itoa(100*i+j))
+		}
+		if d, err := c.runCase([]step{
+			command("CONFIG", "SET", "set-max-intset-entries", "3"), command("SADD", "s:0", "1"),
+			command(add...), command("SUNIONSTORE", "s:1", "s:0"),
+		}); d != nil || err != nil {
+			t.Fatalf("difference %v, error %v", d, err)
+		}
+	}
+}
+
+// TestErrorsForLongArguments checks that errors count bytes, and that database numbers have 32 bits.
+func TestErrorsForLongArguments(t *testing.T) {
+	testnode.Parallel(t)
+	valkey, cairn := startOracle(t, testnode.Valkey(t)), testnode.StartCairn(t)
+	for _, args := range [][]string{
+		{"COMMAND", strings.Repeat("é", 100)},
+		{"CLIENT", "LIST", "DB", "2147483648"},
+		{"CLIENT", "LIST", "DB", "-2147483649"},
+		{"CLIENT", "KILL", "NOT-DB", "2147483648"},
+	} {
+		if want, got := ask(t, valkey, args), ask(t, cairn, args); !got.Equal(want) {
+			t.Errorf("%q: got %v, want %v", args, got, want)
+		}
+	}
+}
+
 // TestThrottledLoginIsCompared checks that the tester waits for the reply to a delayed login.
 func TestThrottledLoginIsCompared(t *testing.T) {
 	testnode.Parallel(t)

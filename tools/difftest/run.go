@@ -139,6 +139,9 @@ type comparison struct {
 	restarted bool
 	// nacked is set if XNACK has released an entry in this case.
 	nacked bool
+	// fewInts is set if set-max-intset-entries has been low in this case, and storedSet if a union
+	// or difference of sets has been stored since then.
+	fewInts, storedSet bool
 	// diverged is set when an intended difference or a stall has left the servers with different
 	// data. Both are then emptied, resets is incremented, and the case continues.
 	diverged    bool
@@ -151,6 +154,7 @@ type comparison struct {
 // prepare empties both servers and opens new connections.
 func (c *comparison) prepare() error {
 	c.restarted, c.diverged, c.nacked = c.cairn.cluster != nil, false, false
+	c.fewInts, c.storedSet = c.small, false
 	clear(c.sessions[:])
 	if c.restarted {
 		c.cairn.cluster.hold()

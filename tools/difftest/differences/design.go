@@ -106,6 +106,12 @@ var dataTypes = []Difference{
 		Note:     "Cairn derives the encoding from the current setting each time it is reported.",
 	},
 	{
+		Name:     "encoding of stored sets",
+		Commands: "object|encoding",
+		Cairn:    "If `set-max-intset-entries` is below `set-max-listpack-entries`, `SUNIONSTORE` and `SDIFFSTORE` can differ in choosing `listpack` or `hashtable`.",
+		Note:     "Redis's choice depends on the random order in which it reads a `hashtable`.",
+	},
+	{
 		Name:     "encoding of lists",
 		Commands: "object|encoding",
 		Cairn:    "A list that has become a `quicklist` is reported as a `listpack` again as soon as it shrinks to half of `list-max-listpack-size`.",
