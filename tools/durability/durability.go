@@ -67,7 +67,8 @@ type Report struct {
 
 	// maxLoss is the period whose writes a failover may lose, or 0 if there is no bound.
 	maxLoss time.Duration
-	// forced holds the members of the shards in which the operator has accepted a larger loss.
+	// forced holds the members of the shards in which the operator has accepted a larger loss, and
+	// a primary whose erased disk had the only current copy.
 	forced map[int]bool
 	// erased lists the writes that the faults themselves have removed from disks.
 	erased []erasure
