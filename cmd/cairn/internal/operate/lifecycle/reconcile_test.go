@@ -89,10 +89,22 @@ func TestReconcileShards(t *testing.T) {
 		f := create(t, s, nodes[:3], 2)
 		for _, shape := range shapes[:soak.Size(2, len(shapes))] {
 			g := goal(shape[0], shape[1], nodes...)
+			if g.Size() == 1 && f.isOnlyVoter(nodes[1]) {
+				// The Raft group cannot pass its only vote on, but it prefers a primary to a replica
+				// when it shrinks from three voters.
+				t.Log("the node that leaves is the only voter")
+				f.rejects(remove(nodes[1]), "the only voter")
+				f.converge(goal(1, 2, nodes...))
+			}
 			f.converge(g)
 			f.check(g.Size(), g.Shards)
 		}
 	})
+}
+
+func (f *fixture) isOnlyVoter(n *sim.Node) bool {
+	state := f.client().Node(f.Context(), n.Addr())
+	return state.Fields()["cluster_group_voter_ids"] == state.Self().ID
 }
 
 func TestReconcileCompletesRebalance(t *testing.T) {
