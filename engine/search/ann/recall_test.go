@@ -2,6 +2,7 @@ package ann
 
 import (
 	"fmt"
+	"maps"
 	"math"
 	"math/rand/v2"
 	"slices"
@@ -155,6 +156,21 @@ func (d *corpus) livenesses(rng *rand.Rand) []liveness {
 	}
 }
 
+// measureRecalls generates a data set, and returns its recall by the state of the index.
+func measureRecalls(t testing.TB, rng *rand.Rand, kind vectortest.Kind, dim int, m vector.Metric) map[string]float64 {
+	t.Helper()
+	n := soak.Size(10_000, min(60_000, int(400_000/math.Sqrt(float64(dim)))))
+	vectors, queries := kind.Generate(rng, dim, n, soak.Size(30, 60))
+	d := newCorpus(Config{Dim: dim, Metric: m, Seed: rng.Uint64()}, vectors, queries)
+	recalls := map[string]float64{}
+	for i, runs := range [][]run{{d.write(t, d.memories(1)...)}, d.grown(t)} {
+		for _, l := range d.livenesses(rng) {
+			recalls[[]string{"fresh", "grown"}[i]+", "+l.name] = d.meanRecall(t, runs, l.allowed)
+		}
+	}
+	return recalls
+}
+
 // TestRecallMatrix checks the default recall on data that the search was not designed around.
 func TestRecallMatrix(t *testing.T) {
 	seeds.SkipSequential(t)
@@ -165,17 +181,21 @@ func TestRecallMatrix(t *testing.T) {
 			for _, m := range soak.Size(metrics[cell%3:][:1], metrics) {
 				t.Run(fmt.Sprintf("%d/%s/%v", dim, kind.Name, m), func(t *testing.T) {
 					t.Parallel()
-					rng := newRand(t)
-					n := soak.Size(10_000, min(60_000, int(400_000/math.Sqrt(float64(dim)))))
-					vectors, queries := kind.Generate(rng, dim, n, soak.Size(30, 60))
-					d := newCorpus(Config{Dim: dim, Metric: m, Seed: rng.Uint64()}, vectors, queries)
+					sets := 1
+					if kind.Name == "offset" && m == vector.IP {
+						// All queries share their neighbors, so one data set is a sample of only 10.
+						sets = 5
+					}
+					rng, means := newRand(t), map[string]float64{}
+					for range sets {
+						for state, recall := range measureRecalls(t, rng, kind, dim, m) {
+							means[state] += recall / float64(sets)
+						}
+					}
 					least := 1.0
-					for state, runs := range [][]run{{d.write(t, d.memories(1)...)}, d.grown(t)} {
-						for _, l := range d.livenesses(rng) {
-							recall := d.meanRecall(t, runs, l.allowed)
-							if least = min(least, recall); recall < 0.95 {
-								t.Errorf("%s, %s: recall is %.3f", []string{"fresh", "grown"}[state], l.name, recall)
-							}
+					for _, state := range slices.Sorted(maps.Keys(means)) {
+						if least = min(least, means[state]); means[state] < 0.95 {
+							t.Errorf("%s: recall is %.3f", state, means[state])
 						}
 					}
 					t.Logf("the lowest recall is %.3f", least)
