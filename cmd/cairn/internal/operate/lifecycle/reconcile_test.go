@@ -93,7 +93,10 @@ func TestReconcileShards(t *testing.T) {
 				// The Raft group cannot pass its only vote on, but it prefers a primary to a replica
 				// when it shrinks from three voters.
 				t.Log("the node that leaves is the only voter")
-				f.rejects(remove(nodes[1]), "the only voter")
+				if _, err := f.attempt(reconcile(g), time.Hour); err != nil {
+					t.Fatalf("draining the node: %v", err)
+				}
+				f.rejects(reconcile(g), "the only voter")
 				f.converge(goal(1, 2, nodes...))
 			}
 			f.converge(g)

@@ -132,7 +132,7 @@ var scenarios = map[string]scenario{
 			if state.Fields()["cluster_group_voter_ids"] == state.Self().ID {
 				voter = nodes[1]
 			}
-			f.rejects(remove(voter), "the only voter")
+			f.rejects(remove(voter), "the only voter", "one shard with two replicas")
 		}
 	},
 	"standalone failover": func(t *testing.T, s *sim.Sim) (*fixture, operation, func()) {

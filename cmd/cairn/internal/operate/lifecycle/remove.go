@@ -71,7 +71,8 @@ func (o *Operator) planRemoval(ctx context.Context, p *Plan, v *view, leaving []
 	o.checkRemainingQuorum(p, v, leaving)
 	// Two nodes have one voter, and the Raft group cannot pass that role to the other node.
 	if len(v.nodes) == 2 && len(leaving) == 1 && slices.Equal(v.voters(), []string{leaving[0].ID}) {
-		p.reject("%s is the only voter of the Raft group: remove the other node instead, or first add a third node", leaving[0])
+		p.reject("%s is the only voter of the Raft group: remove the other node instead, "+
+			"or change to one shard with two replicas and then remove the replicas", leaving[0])
 	}
 	o.checkEvictions(ctx, p, v, leaving)
 	drained := o.planHandover(ctx, p, v, leaving, r)
