@@ -28,16 +28,20 @@ type difference struct {
 	plant  func(r *record) error
 }
 
-// extraSuffix turns the name of a key into that of the extra key in its slot.
-const extraSuffix = ":extra"
+const (
+	// extraKey is the index of the extra key in differences.
+	extraKey = 0
+	// extraSuffix turns the name of a key into that of the extra key in its slot.
+	extraSuffix = ":extra"
+)
 
 var differences = []difference{
+	extraKey: {"extra key", []string{"SET", "value"}, (*record).addExtraKey},
 	{"changed value", []string{"SET", "value"}, func(r *record) error {
 		r.value[0] ^= 1
 		return r.store(r.name)
 	}},
 	{"missing key", []string{"SET", "value"}, func(r *record) error { return r.db.Delete(metaKey(r.name), pebble.NoSync) }},
-	{"extra key", []string{"SET", "value"}, (*record).addExtraKey},
 	{"TTL", []string{"SET", "value"}, func(r *record) error {
 		r.header.ExpireAt = time.Now().AddDate(1, 0, 0).UnixMilli()
 		return r.store(r.name)
@@ -152,6 +156,11 @@ func (c *campaign) plantDifferences(ctx context.Context, rng *rand.Rand) error {
 		return err
 	}
 	c.storage.planted += len(slots)
+	if rng.IntN(2) == 0 {
+		if err := c.hideExtraKey(ctx, names[extraKey]); err != nil {
+			return err
+		}
+	}
 	found, err := c.findDifferences(ctx, intact, victim, names)
 	if err != nil {
 		return err
@@ -168,6 +177,15 @@ func (c *campaign) plantDifferences(ctx context.Context, rng *rand.Rand) error {
 	c.scrubber.SetPlanted(nil)
 	c.logf("%d differences found and repaired", found)
 	return nil
+}
+
+// hideExtraKey writes to the slot of the extra key, as the workload may. The replica then takes the
+// primary's counters, which omit that key, so only a scrub is certain to find it.
+func (c *campaign) hideExtraKey(ctx context.Context, name string) error {
+	cl := lincheck.NewClient(c.router, c.seed)
+	defer cl.Close()
+	_, err := retryUntilAcked(ctx, cl, []string{"SET", name + ":later", "value"})
+	return err
 }
 
 // createTargets creates a key for each difference, in distinct slots of a shard, and waits until
@@ -241,6 +259,7 @@ func (c *campaign) findDifferences(ctx context.Context, intact, victim int, name
 }
 
 // readDifferences returns the sorted slots of those keys for which two nodes give different replies.
+// The extra key can be hidden, but it remains as long as the others do, which only a sync removes.
 func (c *campaign) readDifferences(a, b int, names []string) (slots []uint16, err error) {
 	for _, name := range names {
 		x, errA := c.readTarget(a, name)
@@ -252,8 +271,11 @@ func (c *campaign) readDifferences(a, b int, names []string) (slots []uint16, er
 			slots = append(slots, slotOf(name))
 		}
 	}
+	if len(slots) > 0 {
+		slots = append(slots, slotOf(names[extraKey]))
+	}
 	slices.Sort(slots)
-	return slots, nil
+	return slices.Compact(slots), nil
 }
 
 func (c *campaign) readTarget(node int, name string) (string, error) {
