@@ -24,7 +24,10 @@ func TestVersion(t *testing.T) {
 	for name, want := range map[string]string{
 		"v1.2.3": "1.2.3", "v1.2.3-rc.1": "1.2.3-rc.1",
 		"v1.2.3-14-g0123abc": "1.2.3+14.g0123abc", "v1.2.3-14-g0123abc-dirty": "1.2.3+14.g0123abc",
-		"0123abc-dirty": "0.0.0+20300102030405.0123abc.dirty", "v1.2.3-dev+0123abc": "0.0.0+20300102030405.0123abc",
+		"0123abc-dirty": "0.0.0+20300102030405.0123abc.dirty", "v1.2.3-rc.1-14-g0123abc": "1.2.3-rc.1+14.g0123abc",
+		"v1.2.3+0123456789ab":            "0.0.0+20300102030405.0123456789ab",
+		"v1.2.3-dev+0123456789ab":        "0.0.0+20300102030405.0123456789ab",
+		"v1.2.3-rc.1+0123456789ab-dirty": "0.0.0+20300102030405.0123456789ab.dirty",
 	} {
 		if got := newVersion(name, at); got.ordered != want || got.name != name {
 			t.Errorf("%s is ordered as %s, want %s", name, got.ordered, want)

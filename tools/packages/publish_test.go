@@ -1,9 +1,11 @@
 package main
 
 import (
+	"encoding/json"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"testing/fstest"
@@ -18,6 +20,26 @@ func tree(t *testing.T, files fstest.MapFS) string {
 		t.Fatal(err)
 	}
 	return dir
+}
+
+func TestTagsStartTheReleaseWorkflow(t *testing.T) {
+	t.Parallel()
+	workflow, err := os.ReadFile("../../.github/workflows/release.yml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var filters []string
+	if err := json.Unmarshal(regexp.MustCompile(`(?s)^.*?tags: ([^\n]*).*`).ReplaceAll(workflow, []byte("$1")), &filters); err != nil {
+		t.Fatal(err)
+	}
+	// GitHub's filters differ from regular expressions in these two characters.
+	pattern := strings.NewReplacer(".", `\.`, "*", "[^/]*").Replace(strings.Join(filters, "|"))
+	starts := regexp.MustCompile("^(" + pattern + ")$")
+	for tag, want := range map[string]bool{"v1.2.3": true, "v1.2.3-rc.1": true, "v1.2.3-dev": false} {
+		if got := starts.MatchString(tag); got != want {
+			t.Errorf("tag %s starts the workflow: %t, want %t", tag, got, want)
+		}
+	}
 }
 
 // TestPublish runs publish.sh with a stand-in for gh that prints its arguments and input.

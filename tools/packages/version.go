@@ -16,7 +16,11 @@ type version struct{ name, ordered string }
 
 // gitDescribePattern matches the output of git describe after a release tag: tag, commit count and
 // hash.
-var gitDescribePattern = regexp.MustCompile(`^v?(\d+\.\d+\.\d+)-(\d+)-g([0-9a-f]+)(-dirty)?$`)
+var gitDescribePattern = regexp.MustCompile(`^v?(\d+\.\d+\.\d+(?:-rc\.\d+)?)-(\d+)-g([0-9a-f]+)(-dirty)?$`)
+
+// untaggedPattern matches the Makefile's name for a commit that follows no tag: the version in the
+// source, and the hash.
+var untaggedPattern = regexp.MustCompile(`\+([0-9a-f]{12,}(?:-dirty)?)$`)
 
 var tagged = regexp.MustCompile(`^v?(\d+\.\d+\.\d+([-+].*)?)$`)
 
@@ -24,8 +28,8 @@ var tagged = regexp.MustCompile(`^v?(\d+\.\d+\.\d+([-+].*)?)$`)
 // that follow no tag sort by time.
 func newVersion(name string, at time.Time) version {
 	v := version{name: name}
-	if _, commit, untagged := strings.Cut(name, "-dev+"); untagged {
-		name = commit
+	if m := untaggedPattern.FindStringSubmatch(name); m != nil {
+		name = m[1]
 	}
 	if m := gitDescribePattern.FindStringSubmatch(name); m != nil {
 		v.ordered = fmt.Sprintf("%s+%s.g%s", m[1], m[2], m[3])
