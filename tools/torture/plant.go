@@ -226,8 +226,8 @@ func (c *campaign) createTargets(ctx context.Context, rng *rand.Rand, primary, r
 	})
 }
 
-// findDifferences checks that the first complete scrub reports exactly the differences that clients
-// see between two nodes, and returns their number.
+// findDifferences checks that the first complete scrub reports exactly the slots in which two nodes
+// differ, and returns their number.
 func (c *campaign) findDifferences(ctx context.Context, intact, victim int, names []string) (int, error) {
 	var got, want []uint16
 	err := poll.Retry(ctx, 2*recoveryTimeout, func() error {
