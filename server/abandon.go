@@ -76,6 +76,22 @@ func (s *Server) mayQueueInput(c *conn) bool {
 		b.Used() < b.Pool()/readAheadShare
 }
 
+// keepBlockedInput accounts for the input that a blocked connection has queued. A few requests move
+// to the parser's buffer, because a chunk for each of many waiters would use up the budget.
+func (c *conn) keepBlockedInput() {
+	if q := &c.input; len(q.chunks) == 1 && c.reader.Buffered()+len(q.chunks[0]) < minAccounted {
+		scratch := readAheadBuffers.Get().(*[inputChunk]byte)
+		c.reader.Lend(scratch[:]) // Reclaim allocates less than the reader would
+		c.refill()
+		c.reader.Reclaim()
+		readAheadBuffers.Put(scratch)
+	}
+	c.account()
+	c.input.unreserved = 0
+	c.publishBuffers()
+	c.setAwaitsClient(true)
+}
+
 // discardRequest ends the wait of the next request, which will never run. The caller owns c.
 func (s *Server) discardRequest(c *conn) {
 	if c.Waits() {

@@ -178,3 +178,96 @@ func TestHalfClosedClientWaitsForItsTurn(t *testing.T) {
 		expectLast(t, c, "+OK", "+OK", ":1")
 	})
 }
+
+func TestBlockedPopOfDepartedClientConsumesNothing(t *testing.T) {
+	allTransports(t, func(t *testing.T, srv *testServer, dial func() *wire.Conn) {
+		admin := dial()
+		expect(t, admin, "PING", "+PONG")                // completes the handshake
+		for _, pipelined := range []int{0, 1, 200_000} { // the last one exceeds the sockets' buffers
+			c := dial()
+			_ = socketOf(c.Conn).(*net.TCPConn).SetWriteBuffer(128 << 10)
+			send(t, c, "BLPOP list 0")
+			srv.untilWaiting(1)
+			_ = c.SendRaw(strings.Repeat("INCR n\r\n", pipelined))
+			send(t, c)
+			_ = socketOf(c.Conn).Close()
+			srv.untilConnected(1)
+			expect(t, admin, "RPUSH list x", ":1")
+			expect(t, admin, "DEL list n", ":1")
+		}
+	})
+}
+
+// The pops are served by another connection while the requests behind them arrive.
+func TestPipelineBehindBlockedPopsRunsInOrder(t *testing.T) {
+	allTransports(t, func(t *testing.T, srv *testServer, dial func() *wire.Conn) {
+		const pops, writesPerPop = 20, 30
+		admin, c := dial(), dial()
+		sent := make(chan error, 1)
+		go func() {
+			for i := range pops * writesPerPop {
+				if i%writesPerPop == 0 {
+					_ = c.Send("BLMOVE", "{k}from", "{k}to", "LEFT", "LEFT", "0")
+				}
+				_ = c.Send("SETRANGE", "k", fmt.Sprint(i), strings.Repeat("x", 1000))
+			}
+			sent <- c.Flush()
+		}()
+		for pop := range pops {
+			srv.untilWaiting(1)
+			expect(t, admin, fmt.Sprint("RPUSH {k}from ", pop), ":1")
+			if v, err := c.Receive(); err != nil || v.Text != fmt.Sprint(pop) {
+				t.Fatalf("pop %d: got %v, %v", pop, v, err)
+			}
+			for i := pop * writesPerPop; i < (pop+1)*writesPerPop; i++ {
+				if v, err := c.Receive(); err != nil || v.Int() != int64(i+1000) {
+					t.Fatalf("write %d: got %v, %v", i, v, err)
+				}
+			}
+		}
+		if err := <-sent; err != nil {
+			t.Fatal(err)
+		}
+	})
+}
+
+func TestInputBehindBlockedPopsIsLimited(t *testing.T) {
+	mainDrivers(t, func(t *testing.T, s setup) {
+		const limit = 1 << 20
+		srv := start(t, s)
+		admin, c := srv.dial(), srv.dial()
+		expect(t, admin, fmt.Sprint("CONFIG SET client-query-buffer-limit ", limit), "+OK")
+		go func() { _, _ = c.Conn.Write([]byte(strings.Repeat("BLPOP list 0\r\n", limit))) }()
+		queued := func() int64 { return srv.node.Clients.Usage().Total }
+		poll.Until(t, "the node has read ahead", func() bool { return queued() >= limit })
+		for range 50 {
+			srv.untilWaiting(1)
+			expect(t, admin, "RPUSH list x", ":1")
+			if _, err := c.Receive(); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if got := queued(); got > limit+4*inputBuffer {
+			t.Errorf("%d bytes are queued, want about %d", got, limit)
+		}
+	})
+}
+
+func TestShortPipelineBehindBlockedPopReservesNoChunk(t *testing.T) {
+	mainDrivers(t, func(t *testing.T, s setup) {
+		srv := start(t, s)
+		admin, c := srv.dial(), srv.dial()
+		send(t, c, "BLPOP list 0")
+		srv.untilWaiting(1)
+		limit := srv.node.ClientMemory.Used() + minAccounted
+		send(t, c, "PING")
+		for range 10 { // lets the driver read
+			expect(t, admin, "PING", "+PONG")
+		}
+		poll.Until(t, "no chunk is reserved", func() bool { return srv.node.ClientMemory.Used() < limit })
+		expect(t, admin, "RPUSH list x", ":1")
+		if got := receiveAll(t, c, 2); !strings.HasSuffix(got, " +PONG") {
+			t.Errorf("got %s, want the element and PONG", got)
+		}
+	})
+}

@@ -6,13 +6,13 @@ import "golang.org/x/sys/unix"
 // goroutine runs its request (see clients.Waiters). The loop must reclaim it before accessing
 // anything but its epoll state.
 
-// block parks a connection until its keys are ready. Further input stays in the socket, and
-// EPOLLRDHUP reports a disconnect.
+// block parks a connection until its keys are ready. EPOLLRDHUP reports a disconnect, provided that
+// the input before it does not fill the socket.
 func (l *loop) block(c *conn) {
 	c.phase = blocking
 	c.account()
 	c.setAwaitsClient(true)
-	l.arm(c, c.events|unix.EPOLLRDHUP)
+	l.arm(c, c.events|unix.EPOLLIN|unix.EPOLLRDHUP)
 	l.releaseBlocked(c)
 }
 
@@ -42,8 +42,33 @@ func (l *loop) blockedEvent(c *conn, events uint32) {
 		l.arm(c, 0)
 		l.retireBlocked(c)
 	default:
-		l.arm(c, c.events&^(unix.EPOLLIN|unix.EPOLLOUT))
+		l.queueBlockedInput(c)
 	}
+}
+
+// queueBlockedInput reads ahead for a blocked connection. If its request is running or its queue
+// cannot grow, EPOLLIN is turned off, and cron calls it again.
+func (l *loop) queueBlockedInput(c *conn) {
+	events := c.events &^ (unix.EPOLLIN | unix.EPOLLOUT)
+	if !l.srv.node.Waiters.TryOwn(&c.Client) {
+		l.arm(c, events)
+		return
+	}
+	if l.queueInput(c) {
+		events |= unix.EPOLLIN
+	}
+	if c.hungUp.Load() {
+		l.retire(c)
+		return
+	}
+	l.arm(c, events)
+	c.keepBlockedInput()
+	l.releaseBlocked(c)
+}
+
+// missesInput reports whether c is blocked, and epoll does not report its input.
+func (c *conn) missesInput() bool {
+	return c.phase == blocking && c.events&unix.EPOLLIN == 0 && !c.hungUp.Load() && !c.killed.Load()
 }
 
 // closeBlocked closes a blocked connection. If its request is running, the connection is closed

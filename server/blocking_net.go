@@ -3,8 +3,10 @@ package server
 import "time"
 
 const (
-	// ownRetryInterval is how often a closing connection tries to take back its running request.
+	// ownRetryInterval is how often a connection tries to take back its running request.
 	ownRetryInterval = 10 * time.Millisecond
+	// watchRetryInterval is how often a blocked connection checks whether its queue may grow again.
+	watchRetryInterval = 100 * time.Millisecond
 	// finalReadTimeout lets a watch detect a hangup that arrived just before the wait ended.
 	finalReadTimeout = time.Millisecond
 )
@@ -34,7 +36,7 @@ func (d *netDriver) block(c *conn) verdict {
 
 // awaitKeys gives up the ownership of a blocked connection, and returns when it has it again.
 func (d *netDriver) awaitKeys(c *conn) verdict {
-	watched := watchPeer(c)
+	watched, retry := d.watchBlocked(c)
 	defer endWatch(c, 0)
 	b := d.srv.node.Waiters
 	if !b.Release(&c.Client) {
@@ -42,7 +44,6 @@ func (d *netDriver) awaitKeys(c *conn) verdict {
 	}
 	c.Blocked.Store(true)
 	defer c.Blocked.Store(false)
-	var retry <-chan time.Time
 	for stop := d.srv.stopped; ; {
 		select {
 		case v := <-c.woken:
@@ -58,13 +59,34 @@ func (d *netDriver) awaitKeys(c *conn) verdict {
 		case <-c.interrupted:
 		case <-retry:
 		}
-		if stop == nil || c.hungUp.Load() || c.killed.Load() {
-			if b.TryOwn(&c.Client) {
-				return d.retire(c)
-			}
+		closing := stop == nil || c.hungUp.Load() || c.killed.Load()
+		switch {
+		case !closing && watched != nil:
+		case !b.TryOwn(&c.Client):
 			retry = time.After(ownRetryInterval)
+		case closing:
+			return d.retire(c)
+		default:
+			endWatch(c, 0)
+			c.keepBlockedInput()
+			if watched, retry = d.watchBlocked(c); !b.Release(&c.Client) {
+				return blocked
+			}
 		}
 	}
+}
+
+// watchBlocked starts a watch, or a timer if the queued input may not grow now.
+func (d *netDriver) watchBlocked(c *conn) (watched <-chan struct{}, retry <-chan time.Time) {
+	if d.mayWatch(c) {
+		return watchPeer(c), nil
+	}
+	return nil, time.After(watchRetryInterval)
+}
+
+// mayWatch reports whether a waiting connection has room for the input that a watch reads.
+func (d *netDriver) mayWatch(c *conn) bool {
+	return c.input.size() <= inputBuffer || d.srv.mayQueueInput(c)
 }
 
 // resume and served implement connDriver.
@@ -109,8 +131,11 @@ func (w *peerWatch) run(c *conn) {
 	}
 }
 
-// endWatch stops the watch within timeout, and moves the received bytes to c's input.
+// endWatch stops any watch within timeout, and moves the received bytes to c's input.
 func endWatch(c *conn, timeout time.Duration) {
+	if c.peer == nil {
+		return
+	}
 	_ = c.nc.SetReadDeadline(time.Now().Add(timeout))
 	<-c.peer.done
 	c.peer.drain(c)

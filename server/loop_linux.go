@@ -309,6 +309,9 @@ func (l *loop) cron() (hasPendingWork bool) {
 		if c != nil && c.hungUp.Load() {
 			hasPendingWork = true
 			l.retireIfAbandoned(c)
+		} else if c != nil && c.missesInput() {
+			hasPendingWork = true
+			l.queueBlockedInput(c)
 		}
 		if c == nil || c.removed || c.phase != serving {
 			continue

@@ -285,7 +285,7 @@ func (d *netDriver) pause(c *conn) bool {
 	defer c.Blocked.Store(false)
 	var watched <-chan struct{}
 	switch {
-	case c.suspended() && (c.input.size() <= inputBuffer || d.srv.mayQueueInput(c)):
+	case c.suspended() && d.mayWatch(c):
 		watched = watchPeer(c)
 		defer endWatch(c, finalReadTimeout)
 	case c.AwaitsQuery():

@@ -27,7 +27,7 @@ const (
 	readAheadBurst = 8
 )
 
-// readAheadBuffers pools the scratch space of connDriver.pull.
+// readAheadBuffers pools scratch space for reading ahead.
 var readAheadBuffers = sync.Pool{New: func() any { return new([inputChunk]byte) }}
 
 // inputQueue holds the input that has been read ahead.
