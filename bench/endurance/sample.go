@@ -128,22 +128,26 @@ func sampleNode(ctx context.Context, n *process) (metrics, error) {
 		return nil, err
 	}
 	m["volume_bytes"] = float64(usage.UsedBytes)
-	store := filepath.Join(n.Dir, "store")
-	m["store_files"], m["other_files"] = countStoreFiles(store, listFiles(n.Dir))
+	m["store_files"], m["index_files"], m["other_files"] = countFiles(n.Dir, listFiles(n.Dir))
 	open, err := openFiles(n.PID())
-	m["store_descriptors"], m["other_descriptors"] = countStoreFiles(store, open)
+	m["store_descriptors"], m["index_descriptors"], m["other_descriptors"] = countFiles(n.Dir, open)
 	return m, err
 }
 
-// countStoreFiles counts the tables and blob files in a store's directory, and the other paths. A
-// leak of the latter would disappear in the variation of the former.
-func countStoreFiles(store string, paths []string) (inStore, others float64) {
+// countFiles counts the tables and blob files of a node's store, the tables of its indexes, and the
+// other paths. A leak of the last would disappear in the variation of the first two.
+func countFiles(dataDir string, paths []string) (store, index, others float64) {
 	for _, path := range paths {
-		if ext := filepath.Ext(path); filepath.Dir(path) == store && (ext == ".sst" || ext == ".blob") {
-			inStore++
+		switch dir, ext := filepath.Dir(path), filepath.Ext(path); {
+		case dir == filepath.Join(dataDir, "store") && (ext == ".sst" || ext == ".blob"):
+			store++
+		case dir == filepath.Join(dataDir, "search") && ext == ".sst":
+			index++
+		default:
+			others++
 		}
 	}
-	return inStore, float64(len(paths)) - inStore
+	return store, index, others
 }
 
 // listFiles lists files and directories, and ignores errors due to concurrent deletions.

@@ -26,6 +26,9 @@ const (
 	// adds two, and compactions merge them once a table references 256. That takes longer than a
 	// run of the default duration.
 	blobSawtooth = 2 * 256
+	// segmentSawtooth is the amplitude of an index's number of tables. This workload adds a segment
+	// of two tables to the largest tier in each cycle, and a merge starts when the tier has eight.
+	segmentSawtooth = 2 * 8
 
 	mib = 1 << 20
 )
@@ -53,11 +56,13 @@ var gauges = []struct {
 	{"node proxy", "goroutines", "go_goroutines", 1, lowestDecile, tolerance{0.01, 3}},
 	// Pebble and the table reader each have a descriptor of a file.
 	{"node", "descriptors of store files", "store_descriptors", 1, harness.Median, tolerance{0.05, 2 * blobSawtooth}},
+	{"node", "descriptors of index files", "index_descriptors", 1, harness.Median, tolerance{0.05, segmentSawtooth}},
 	{"node", "other descriptors", "other_descriptors", 1, harness.Median, tolerance{0.05, 4}},
 	{"proxy", "descriptors", "process_open_fds", 1, harness.Median, tolerance{0.05, 4}},
 	{"node", "live data, MiB", dataBytes, mib, harness.Median, tolerance{0.01, 1}},
 	{"node", "disk use, MiB", "volume_bytes", mib, mean, tolerance{0.05, 16}},
 	{"node", "store files", "store_files", 1, harness.Median, tolerance{0.1, blobSawtooth}},
+	{"node", "index files", "index_files", 1, harness.Median, tolerance{0.1, segmentSawtooth}},
 	{"node", "other files", "other_files", 1, harness.Median, tolerance{0.1, 4}},
 	{"node", "search index, MiB", "cairn_search_disk_bytes", mib, mean, tolerance{0.1, 1}},
 	{"backup", "size, MiB", "backup_bytes", mib, mean, tolerance{0.1, 16}},

@@ -5,6 +5,7 @@ import (
 	"io"
 	"math"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -76,6 +77,7 @@ func TestVerdicts(t *testing.T) {
 		"proxy resident memory, MiB: does not":     leak("proxy", "process_resident_memory_bytes"),
 		"node0 other descriptors: does not":        leak("node0", "other_descriptors"),
 		"node0 store files: does not":              func(s *sample, m float64) { s.Sources["node0"]["store_files"] += 30 * m },
+		"node0 index files: does not":              func(s *sample, m float64) { s.Sources["node0"]["index_files"] = 20 + m },
 		"backup size, MiB: does not":               leak("backup", "backup_bytes"),
 		"node CPU time per request, µs: does not":  leak("node1", "process_cpu_seconds_total"),
 		"proxy CPU time per request, µs: does not": leak("proxy", "process_cpu_seconds_total"),
@@ -120,14 +122,33 @@ func TestBlobFileSawtoothIsNoLeak(t *testing.T) {
 	}
 }
 
-func TestCountStoreFiles(t *testing.T) {
+// An index gains two tables in each cycle, until a merge removes them.
+func TestSegmentSawtoothIsNoLeak(t *testing.T) {
 	t.Parallel()
-	inStore, others := countStoreFiles("/d/store", []string{
+	for phase := range 7 {
+		samples := steadySamples(75, func(s *sample, m float64) {
+			tables := 15 + int(math.Mod(m+12*float64(phase), 84)/5)
+			paths := slices.Concat(slices.Repeat([]string{"/d/search/1.sst"}, tables), slices.Repeat([]string{"socket:[1]"}, 50))
+			node := s.Sources["node0"]
+			_, node["index_files"], node["other_files"] = countFiles("/d", paths)
+			_, node["index_descriptors"], node["other_descriptors"] = countFiles("/d", paths)
+		})
+		if err := judge(io.Discard, samples, testCycle, testRate); err != nil {
+			t.Errorf("phase %d: %v", phase, err)
+		}
+	}
+}
+
+func TestCountFiles(t *testing.T) {
+	t.Parallel()
+	store, index, others := countFiles("/d", []string{
 		"/d/store/1.sst", "/d/store/2.blob",
-		"/d/store/3.sst (deleted)", "/d/store/MANIFEST-000001", "/d/search/1.sst", "/d/checkpoints/1/store/1.sst", "socket:[1]",
+		"/d/search/1.sst",
+		"/d/store/3.sst (deleted)", "/d/store/MANIFEST-000001", "/d/checkpoints/1/store/1.sst", "socket:[1]",
+		"/d/search/2.sst (deleted)", "/d/search/tmp/1.sst",
 	})
-	if inStore != 2 || others != 5 {
-		t.Errorf("got %v store files and %v others, want 2 and 5", inStore, others)
+	if store != 2 || index != 1 || others != 6 {
+		t.Errorf("got %v store files, %v index files and %v others, want 2, 1 and 6", store, index, others)
 	}
 }
 

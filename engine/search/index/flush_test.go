@@ -2,6 +2,8 @@ package index
 
 import (
 	"errors"
+	"fmt"
+	"math/rand/v2"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -67,6 +69,28 @@ func TestBusyFollowerRemovesSegments(t *testing.T) {
 	read.release()
 	f.indexAndFlush()
 	expect(ids[0], segment.ErrCorrupt)
+}
+
+func TestFilesLevelOffUnderRewrites(t *testing.T) {
+	t.Parallel()
+	const documents, flushes = 300, 400
+	n := indexedNode(t, Options{})
+	f := n.useManualFollower()
+	rng := rand.New(rand.NewPCG(1, 2))
+	n.fill(0, documents, "first")
+	for i := range flushes {
+		first := rng.IntN(documents - 4)
+		n.fill(first, first+4, fmt.Sprint("version", i))
+		f.indexAndFlush()
+		for f.merger.startDue(); f.merger.running[0]; f.merger.startDue() {
+			n.must(f.merger.finish(<-f.merger.done))
+			f.indexAndFlush()
+		}
+	}
+	poll.Until(t, "few files remain", func() bool { // Pebble deletes files in the background
+		names, err := n.mem.List(searchDir)
+		return err == nil && len(names) < flushes/10
+	})
 }
 
 func TestFailedFlushesAddNoSegments(t *testing.T) {
