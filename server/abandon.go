@@ -76,8 +76,8 @@ func (s *Server) mayQueueInput(c *conn) bool {
 		b.Used() < b.Pool()/readAheadShare
 }
 
-// keepBlockedInput accounts for the input that a blocked connection has queued. A few requests move
-// to the parser's buffer, because a chunk for each of many waiters would use up the budget.
+// keepBlockedInput accounts for the input that a blocked connection has queued. Less than
+// minAccounted moves to the parser's buffer, because a chunk per waiter would use up the budget.
 func (c *conn) keepBlockedInput() {
 	if q := &c.input; len(q.chunks) == 1 && c.reader.Buffered()+len(q.chunks[0]) < minAccounted {
 		scratch := readAheadBuffers.Get().(*[inputChunk]byte)

@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -198,8 +199,8 @@ func TestBlockedPopOfDepartedClientConsumesNothing(t *testing.T) {
 	})
 }
 
-// The pops are served by another connection while the requests behind them arrive.
-func TestPipelineBehindBlockedPopsRunsInOrder(t *testing.T) {
+// The pops are served by another connection while the later requests arrive.
+func TestPipelineAfterBlockedPopsRunsInOrder(t *testing.T) {
 	allTransports(t, func(t *testing.T, srv *testServer, dial func() *wire.Conn) {
 		const pops, writesPerPop = 20, 30
 		admin, c := dial(), dial()
@@ -231,7 +232,7 @@ func TestPipelineBehindBlockedPopsRunsInOrder(t *testing.T) {
 	})
 }
 
-func TestInputBehindBlockedPopsIsLimited(t *testing.T) {
+func TestInputAfterBlockedPopsIsLimited(t *testing.T) {
 	mainDrivers(t, func(t *testing.T, s setup) {
 		const limit = 1 << 20
 		srv := start(t, s)
@@ -240,6 +241,10 @@ func TestInputBehindBlockedPopsIsLimited(t *testing.T) {
 		go func() { _, _ = c.Conn.Write([]byte(strings.Repeat("BLPOP list 0\r\n", limit))) }()
 		queued := func() int64 { return srv.node.Clients.Usage().Total }
 		poll.Until(t, "the node has read ahead", func() bool { return queued() >= limit })
+		info, _ := admin.Info("stats")
+		if got, _ := strconv.Atoi(info["total_net_input_bytes"]); got < limit/2 {
+			t.Errorf("total_net_input_bytes is %d, want about %d", got, limit)
+		}
 		for range 50 {
 			srv.untilWaiting(1)
 			expect(t, admin, "RPUSH list x", ":1")
@@ -253,7 +258,7 @@ func TestInputBehindBlockedPopsIsLimited(t *testing.T) {
 	})
 }
 
-func TestShortPipelineBehindBlockedPopReservesNoChunk(t *testing.T) {
+func TestShortPipelineAfterBlockedPopReservesNoChunk(t *testing.T) {
 	mainDrivers(t, func(t *testing.T, s setup) {
 		srv := start(t, s)
 		admin, c := srv.dial(), srv.dial()
@@ -268,6 +273,27 @@ func TestShortPipelineBehindBlockedPopReservesNoChunk(t *testing.T) {
 		expect(t, admin, "RPUSH list x", ":1")
 		if got := receiveAll(t, c, 2); !strings.HasSuffix(got, " +PONG") {
 			t.Errorf("got %s, want the element and PONG", got)
+		}
+	})
+}
+
+func TestInputAfterBlockedPopsDoesNotOverdraw(t *testing.T) {
+	mainDrivers(t, func(t *testing.T, s setup) {
+		srv := start(t, s)
+		admin, b := srv.dial(), srv.node.ClientMemory
+		expect(t, admin, "CONFIG SET maxmemory-clients 8mb", "+OK")
+		for i := range 50 {
+			c := srv.dial()
+			send(t, c, "BLPOP list 0")
+			srv.untilWaiting(i + 1)
+			go func() { _, _ = c.Conn.Write([]byte(strings.Repeat("INCR n\r\n", 25_000))) }()
+		}
+		poll.Until(t, "the node has read ahead", func() bool { return b.Used() >= b.Pool()/readAheadShare })
+		for range 100 { // lets the driver read
+			expect(t, admin, "PING", "+PONG")
+		}
+		if b.Overdrawn() {
+			t.Errorf("%d bytes are reserved in a pool of %d", b.Used(), b.Pool())
 		}
 	})
 }

@@ -47,7 +47,7 @@ func (l *loop) blockedEvent(c *conn, events uint32) {
 }
 
 // queueBlockedInput reads ahead for a blocked connection. If its request is running or its queue
-// cannot grow, EPOLLIN is turned off, and cron calls it again.
+// cannot grow, EPOLLIN is turned off, and cron retries the read.
 func (l *loop) queueBlockedInput(c *conn) {
 	events := c.events &^ (unix.EPOLLIN | unix.EPOLLOUT)
 	if !l.srv.node.Waiters.TryOwn(&c.Client) {

@@ -1,6 +1,10 @@
 package server
 
-import "time"
+import (
+	"time"
+
+	"github.com/cairndb/cairn/server/internal/stats"
+)
 
 const (
 	// ownRetryInterval is how often a connection tries to take back its running request.
@@ -36,7 +40,7 @@ func (d *netDriver) block(c *conn) verdict {
 
 // awaitKeys gives up the ownership of a blocked connection, and returns when it has it again.
 func (d *netDriver) awaitKeys(c *conn) verdict {
-	watched, retry := d.watchBlocked(c)
+	watched, retry := d.watchBlocked(c, d.mayWatch(c))
 	defer endWatch(c, 0)
 	b := d.srv.node.Waiters
 	if !b.Release(&c.Client) {
@@ -67,9 +71,12 @@ func (d *netDriver) awaitKeys(c *conn) verdict {
 		case closing:
 			return d.retire(c)
 		default:
-			endWatch(c, 0)
-			c.keepBlockedInput()
-			if watched, retry = d.watchBlocked(c); !b.Release(&c.Client) {
+			mayQueue := d.srv.mayQueueInput(c)
+			if mayQueue {
+				endWatch(c, 0)
+				c.keepBlockedInput()
+			}
+			if watched, retry = d.watchBlocked(c, mayQueue); !b.Release(&c.Client) {
 				return blocked
 			}
 		}
@@ -77,14 +84,14 @@ func (d *netDriver) awaitKeys(c *conn) verdict {
 }
 
 // watchBlocked starts a watch, or a timer if the queued input may not grow now.
-func (d *netDriver) watchBlocked(c *conn) (watched <-chan struct{}, retry <-chan time.Time) {
-	if d.mayWatch(c) {
-		return watchPeer(c), nil
+func (d *netDriver) watchBlocked(c *conn, mayGrow bool) (watched <-chan struct{}, retry <-chan time.Time) {
+	if mayGrow {
+		return d.watchPeer(c), nil
 	}
 	return nil, time.After(watchRetryInterval)
 }
 
-// mayWatch reports whether a waiting connection has room for the input that a watch reads.
+// mayWatch reports whether a waiting connection may queue the input that a watch reads.
 func (d *netDriver) mayWatch(c *conn) bool {
 	return c.input.size() <= inputBuffer || d.srv.mayQueueInput(c)
 }
@@ -108,20 +115,23 @@ type peerWatch struct {
 
 // watchPeer returns a channel that is closed when the client has hung up, or has sent inputBuffer
 // bytes. The idle timeout does not apply meanwhile.
-func watchPeer(c *conn) <-chan struct{} {
+func (d *netDriver) watchPeer(c *conn) <-chan struct{} {
 	w := &peerWatch{done: make(chan struct{})}
 	c.peer = w
 	_ = c.nc.SetReadDeadline(time.Time{})
-	go w.run(c)
+	go w.run(c, d.srv.node.Stats.Shared)
 	return w.done
 }
 
-func (w *peerWatch) run(c *conn) {
+func (w *peerWatch) run(c *conn, shard *stats.Shard) {
 	defer close(w.done)
 	chunk := make([]byte, 512)
 	for len(w.read) < inputBuffer {
 		n, err := c.nc.Read(chunk)
-		w.read = append(w.read, chunk[:n]...)
+		if n > 0 {
+			w.read = append(w.read, chunk[:n]...)
+			c.recordRead(shard, n, time.Now())
+		}
 		if err != nil {
 			if !isTimeout(err) {
 				c.hungUp.Store(true)

@@ -261,11 +261,11 @@ func (c *conn) recordWrite(shard *stats.Shard, n int, now time.Time) {
 	shard.Add(stats.Writes, 1)
 }
 
-// mayContinue reports whether c may run more requests, given its unsent replies. Queued input waits
-// for all of them, because the budget has no room for both to grow.
+// mayContinue reports whether c may run more requests, given its unsent replies. Input that was
+// queued because of them waits for all of them, because the budget cannot let both grow.
 func (s *Server) mayContinue(c *conn) bool {
 	n, b := int64(c.pending()), s.node.ClientMemory
-	return n == 0 || c.everAuthenticated && n < maxBacklog && c.input.empty() && !b.Overdrawn() && !c.Memory.BlocksOthers()
+	return n == 0 || c.everAuthenticated && n < maxBacklog && !c.input.awaitsReader && !b.Overdrawn() && !c.Memory.BlocksOthers()
 }
 
 // overLimit reports whether c's unsent output exceeds client-output-buffer-limit.

@@ -286,10 +286,10 @@ func (d *netDriver) pause(c *conn) bool {
 	var watched <-chan struct{}
 	switch {
 	case c.suspended() && d.mayWatch(c):
-		watched = watchPeer(c)
+		watched = d.watchPeer(c)
 		defer endWatch(c, finalReadTimeout)
 	case c.AwaitsQuery():
-		watched = watchPeer(c)
+		watched = d.watchPeer(c)
 		defer endWatch(c, 0)
 	}
 	var stop <-chan struct{} = d.srv.stopped
@@ -314,7 +314,7 @@ func (d *netDriver) pause(c *conn) bool {
 				c.AbandonQuery()
 				graceEnded = time.After(time.Until(c.suspension.graceEnds))
 			} else if c.suspended() && d.srv.mayQueueInput(c) {
-				watched = watchPeer(c)
+				watched = d.watchPeer(c)
 			}
 		case <-c.arrived:
 			if !d.deliver(c) {

@@ -37,6 +37,8 @@ type inputQueue struct {
 	// reserving, so that a client that sends nothing needs no memory and is never disconnected.
 	unreserved int64
 	ended      bool // the socket has no further input
+	// awaitsReader is set from when readAhead queues input until the queue is empty.
+	awaitsReader bool
 	// stalled is cleared whenever the connection makes progress. The times apply while it is set.
 	stalled           bool
 	stalledAt, readAt time.Time
@@ -77,7 +79,7 @@ func (c *conn) refill() {
 	c.reader.Filled(copy(c.reader.Space(len(q.chunks[0])), q.chunks[0]))
 	q.chunks[0] = nil
 	if q.chunks = q.chunks[1:]; q.empty() {
-		q.chunks = nil
+		q.chunks, q.awaitsReader = nil, false
 	}
 	q.unreserved, q.stalled = max(q.unreserved-inputChunk, 0), false
 }
@@ -109,7 +111,7 @@ func (s *Server) readAhead(c *conn, now time.Time) (wantsInput bool) {
 			q.readAt = now
 			c.recordRead(s.node.Stats.Shared, n, now)
 		}
-		if n == 0 || q.ended {
+		if q.awaitsReader = !q.empty(); n == 0 || q.ended {
 			break
 		}
 	}
