@@ -10,6 +10,7 @@ import "golang.org/x/sys/unix"
 // the input before it does not fill the socket.
 func (l *loop) block(c *conn) {
 	c.phase = blocking
+	c.input.awaitsReader = false // every reply has been sent
 	c.account()
 	c.setAwaitsClient(true)
 	l.arm(c, c.events|unix.EPOLLIN|unix.EPOLLRDHUP)

@@ -37,7 +37,8 @@ type inputQueue struct {
 	// reserving, so that a client that sends nothing needs no memory and is never disconnected.
 	unreserved int64
 	ended      bool // the socket has no further input
-	// awaitsReader is set from when readAhead queues input until the queue is empty.
+	// awaitsReader is set if readAhead leaves input in the queue, and cleared when the queue is
+	// empty or a request blocks.
 	awaitsReader bool
 	// stalled is cleared whenever the connection makes progress. The times apply while it is set.
 	stalled           bool
