@@ -3,3 +3,6 @@
 package bubble
 
 const raceDetector = false
+
+// Slowdown scales limits on the real time of a bubble. It is larger under the race detector.
+const Slowdown = 1

@@ -34,8 +34,9 @@ import (
 const (
 	// latency is the one-way latency of the network.
 	latency = 250 * time.Microsecond
-	// stallTimeout is the real time for which the virtual clock may stand still.
-	stallTimeout = 2 * time.Minute
+	// stallTimeout is the real time for which the virtual clock may stand still. It must
+	// exceed the longest computation, such as a scrub of all slots.
+	stallTimeout = 2 * time.Minute * bubble.Slowdown
 	// maxDuration is the virtual time after which a test is considered to hang.
 	maxDuration = time.Hour
 	// logTail is the number of bytes of the log that a failed test prints.
