@@ -114,6 +114,7 @@ func (c *cluster) startNode(name string) (*process, error) {
 	o := testnode.CairnOptions(c.binary(), filepath.Join(c.scratch(name), "data"),
 		"--cluster-enabled", "yes", "--metrics-address", p.metrics, "--pprof-address", p.pprof,
 		"--user", user, "on", ">"+user, "~{"+user+"}*", "+@all",
+		"--worker-threads", strconv.Itoa(workerThreads), // the default depends on the machine
 		"--loglevel", "verbose", // the level at which prunes are logged
 		"--log-segment-size", "8mb", "--log-retention", strconv.Itoa(int(c.day.Seconds()/2)), "--free-space-reserve", "64mb",
 		"--scrub-interval", scrubHours, "--scrub-max-bandwidth", "48mb",

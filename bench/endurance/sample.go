@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -122,6 +123,13 @@ func sampleNode(ctx context.Context, n *process) (metrics, error) {
 	if err != nil {
 		return nil, err
 	}
+	profile, err := n.get(ctx, n.pprof+"/debug/pprof/goroutine?debug=1")
+	if err != nil {
+		return nil, err
+	}
+	if m["idle_workers"], m["other_goroutines"], err = countGoroutines(string(profile)); err != nil {
+		return nil, fmt.Errorf("%s: %w", n.name, err)
+	}
 	// Unlike the node's own figure, this includes forgotten files, and deleted ones that are open.
 	usage, err := vfs.Default.GetDiskUsage(n.Dir)
 	if err != nil {
@@ -132,6 +140,32 @@ func sampleNode(ctx context.Context, n *process) (metrics, error) {
 	open, err := openFiles(n.PID())
 	m["store_descriptors"], m["index_descriptors"], m["other_descriptors"] = countFiles(n.Dir, open)
 	return m, err
+}
+
+// idleWorkerFrame is the function in which a node's worker waits for a job.
+const idleWorkerFrame = "/server.(*workers).next+"
+
+// stackRecord matches a stack of a goroutine profile in text form, and the number of its goroutines.
+var stackRecord = regexp.MustCompile(`(?m)^(\d+) @.*(?:\n#.*)*`)
+
+// countGoroutines counts the idle workers in a goroutine profile, and the other goroutines. A
+// single burst can fill the pool of workers at any time, which would look like a leak.
+func countGoroutines(profile string) (idleWorkers, others float64, err error) {
+	for _, record := range stackRecord.FindAllStringSubmatch(profile, -1) {
+		n, err := strconv.ParseFloat(record[1], 64)
+		switch {
+		case err != nil:
+			return 0, 0, err
+		case strings.Contains(record[0], idleWorkerFrame):
+			idleWorkers += n
+		default:
+			others += n
+		}
+	}
+	if others == 0 {
+		return 0, 0, errors.New("the goroutine profile has no stacks")
+	}
+	return idleWorkers, others, nil
 }
 
 // countFiles counts the tables and blob files of a node's store, the tables of its indexes, and the

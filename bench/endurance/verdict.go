@@ -29,6 +29,8 @@ const (
 	// segmentSawtooth is the amplitude of an index's number of tables. This workload adds a segment
 	// of two tables to the largest tier in each cycle, and a merge starts when the tier has eight.
 	segmentSawtooth = 2 * 8
+	// workerThreads is the number of idle workers that a node keeps after a burst of slow requests.
+	workerThreads = 16
 
 	mib = 1 << 20
 )
@@ -52,8 +54,10 @@ var gauges = []struct {
 }{
 	{"node proxy", "resident memory, MiB", "process_resident_memory_bytes", mib, mean, tolerance{0.05, 4}},
 	{"node proxy", "heap, MiB", "go_memstats_heap_alloc_bytes", mib, harness.Median, tolerance{0.05, 2}},
-	// Pools keep a few idle workers and connections after a burst.
-	{"node proxy", "goroutines", "go_goroutines", 1, lowestDecile, tolerance{0.01, 3}},
+	// Pools keep a few idle connections after a burst.
+	{"node", "goroutines", "other_goroutines", 1, lowestDecile, tolerance{0.01, 3}},
+	{"node", "idle workers", "idle_workers", 1, lowestDecile, tolerance{amount: workerThreads}},
+	{"proxy", "goroutines", "go_goroutines", 1, lowestDecile, tolerance{0.01, 3}},
 	// Pebble and the table reader each have a descriptor of a file.
 	{"node", "descriptors of store files", "store_descriptors", 1, harness.Median, tolerance{0.05, 2 * blobSawtooth}},
 	{"node", "descriptors of index files", "index_descriptors", 1, harness.Median, tolerance{0.05, segmentSawtooth}},
@@ -65,7 +69,9 @@ var gauges = []struct {
 	{"node", "index files", "index_files", 1, harness.Median, tolerance{0.1, segmentSawtooth}},
 	{"node", "other files", "other_files", 1, harness.Median, tolerance{0.1, 4}},
 	{"node", "search index, MiB", "cairn_search_disk_bytes", mib, mean, tolerance{0.1, 1}},
-	{"backup", "size, MiB", "backup_bytes", mib, mean, tolerance{0.1, 16}},
+	// Snapshots upload more while the stores merge their blob files, which they all do at about
+	// the same time. An object that is never pruned raises the minimum as much as the mean.
+	{"backup", "size, MiB", "backup_bytes", mib, slices.Min[[]float64], tolerance{0.1, 16}},
 	{"backup", "files", "backup_files", 1, mean, tolerance{0.2, 4}},
 }
 

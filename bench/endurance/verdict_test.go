@@ -2,6 +2,7 @@ package main
 
 import (
 	"errors"
+	"fmt"
 	"io"
 	"math"
 	"math/rand/v2"
@@ -81,7 +82,8 @@ func TestVerdicts(t *testing.T) {
 		"backup size, MiB: does not":               leak("backup", "backup_bytes"),
 		"node CPU time per request, µs: does not":  leak("node1", "process_cpu_seconds_total"),
 		"proxy CPU time per request, µs: does not": leak("proxy", "process_cpu_seconds_total"),
-		"node0 goroutines: does not":               func(s *sample, m float64) { s.Sources["node0"]["go_goroutines"] = 100 + math.Floor(m/6) },
+		"node0 goroutines: does not":               func(s *sample, m float64) { s.Sources["node0"]["other_goroutines"] = 100 + math.Floor(m/6) },
+		"node0 idle workers: does not":             func(s *sample, m float64) { s.Sources["node0"]["idle_workers"] = m },
 		"proxy goroutines: inconclusive":           func(s *sample, _ float64) { delete(s.Sources["proxy"], "go_goroutines") },
 		"operations per second: inconclusive":      func(s *sample, m float64) { s.Operations = testRate * 60 * min(m, 70) },
 		"total live data, MiB: inconclusive":       func(s *sample, m float64) { s.Sources["node0"][dataBytes] *= 1 - m/500 },
@@ -99,9 +101,59 @@ func TestVerdicts(t *testing.T) {
 func TestBusyGoroutinesAreNoLeak(t *testing.T) {
 	t.Parallel()
 	samples := steadySamples(75, func(s *sample, m float64) {
-		s.Sources["node0"]["go_goroutines"] = 100
+		s.Sources["node0"]["other_goroutines"] = 100
 		if phase := math.Mod(m, 1); phase < 0.2 || m > 51 && phase < 0.7 {
-			s.Sources["node0"]["go_goroutines"] += 5
+			s.Sources["node0"]["other_goroutines"] += 5
+		}
+	})
+	if err := judge(io.Discard, samples, testCycle, testRate); err != nil {
+		t.Error(err)
+	}
+}
+
+// goroutineProfile returns a profile with the given numbers of idle and stuck workers.
+func goroutineProfile(idle, stuck int) string {
+	const server = "#\t0x1\tgithub.com/cairndb/cairn/server."
+	return fmt.Sprintf("goroutine profile: total %d\n", 100+idle+stuck) +
+		"100 @ 0x1 0x2\n# labels: {\"pebble\":\"gc\"}\n#\t0x1\tio.Copy+0x1\tio.go:1\n\n" +
+		fmt.Sprintf("%d @ 0x1 0x2\n", idle) + "#\t0x1\tsync.(*Cond).Wait+0x1\tcond.go:1\n" +
+		server + "(*workers).next+0x1\tworkers.go:1\n" + server + "(*workers).work+0x1\tworkers.go:1\n\n" +
+		fmt.Sprintf("%d @ 0x1 0x2\n", stuck) +
+		server + "(*workers).run+0x1\tworkers.go:1\n" + server + "(*workers).work+0x1\tworkers.go:1\n\n"
+}
+
+func TestFullWorkerPoolIsNoLeak(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		idle, stuck int // the workers that a burst leaves
+		want        error
+	}{{workerThreads, 0, nil}, {0, workerThreads, errGrows}} {
+		samples := steadySamples(75, func(s *sample, m float64) {
+			profile := goroutineProfile(0, 0)
+			if m > 50 {
+				profile = goroutineProfile(c.idle, c.stuck)
+			}
+			var err error
+			node := s.Sources["node0"]
+			if node["idle_workers"], node["other_goroutines"], err = countGoroutines(profile); err != nil {
+				t.Fatal(err)
+			}
+		})
+		if err := judge(io.Discard, samples, testCycle, testRate); !errors.Is(err, c.want) {
+			t.Errorf("%d idle and %d stuck workers: got %v, want %v", c.idle, c.stuck, err, c.want)
+		}
+	}
+	if _, _, err := countGoroutines("\x1f\x8b"); err == nil {
+		t.Error("a profile without stacks was accepted")
+	}
+}
+
+// The stores merge their blob files during about 15 minutes, in which the backup is a third larger.
+func TestBlobFileMergesAreNoBackupGrowth(t *testing.T) {
+	t.Parallel()
+	samples := steadySamples(75, func(s *sample, m float64) {
+		if m > 53 && m < 68 {
+			s.Sources["backup"]["backup_bytes"] *= 1.33
 		}
 	})
 	if err := judge(io.Discard, samples, testCycle, testRate); err != nil {
