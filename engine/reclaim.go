@@ -79,6 +79,15 @@ func (r *reclaimer) len() int {
 	return len(r.queue)
 }
 
+// backlog returns the number of slots that this store has yet to reclaim. A follower has none: it
+// applies its primary's deletions, and its queue only grows until it is promoted.
+func (r *reclaimer) backlog() int {
+	if r.s.Following() {
+		return 0
+	}
+	return r.len()
+}
+
 const (
 	reclaimPoll = 100 * time.Millisecond
 	flushBatch  = 512

@@ -16,7 +16,7 @@ type Stats struct {
 	ExpiredKeys        uint64
 	ExpiredFields      uint64 // hash fields and set members
 	ReclaimedIDs       uint64 // dead ids whose sub-keys were removed
-	ReclaimQueue       int    // slots awaiting reclamation
+	ReclaimQueue       int    // slots awaiting reclamation; 0 on a follower
 	Corruptions        uint64 // files that were found to be corrupt
 	CorruptRecords     uint64 // unreadable records skipped by expiry or reclamation
 	BackgroundErrors   uint64
@@ -101,7 +101,7 @@ func (s *Store) Stats() Stats {
 		ExpiredKeys:      s.expired.Load(),
 		ExpiredFields:    s.expiredFields.Load(),
 		ReclaimedIDs:     s.reclaimer.reclaimed.Load(),
-		ReclaimQueue:     s.reclaimer.len(),
+		ReclaimQueue:     s.reclaimer.backlog(),
 		Corruptions:      s.db.Stats().Corruptions,
 		CorruptRecords:   s.corruptRecords.Load(),
 		BackgroundErrors: s.db.Stats().BackgroundErrors,

@@ -269,7 +269,7 @@ func (s *Store) openLSM() (err error) {
 		Flush:      s.Flush,
 		Sizes:      s.counters.Sizes,
 		Reclaimed:  s.reclaimer.reclaimed.Load,
-		Reclaiming: func() bool { return s.reclaimer.len() > 0 },
+		Reclaiming: func() bool { return s.reclaimer.backlog() > 0 },
 		LowSpace:   a.space.Low,
 		Busy:       func() bool { return a.pressure.active.Load() || s.failure.Err() != nil },
 	})

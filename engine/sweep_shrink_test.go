@@ -23,6 +23,7 @@ func loadForShrink(t *testing.T, separateBytes int) (*Store, Options) {
 	o := testOptions(vfs.NewMem())
 	o.RecordCacheBytes, o.MemTableBytes, o.LogSegmentBytes = 64<<20, 16<<20, 4<<20
 	o.SeparateBytes, o.FreeSpaceReserve, o.settleTime = separateBytes, 1, 1
+	o.LogBacklogBytes = 64 << 20 // for a replica
 	s := openTest(t, "d", o)
 	rng, value := rand.NewChaCha8([32]byte{3}), make([]byte, shrinkValue)
 	for i := range shrinkKeys {
@@ -108,6 +109,30 @@ func TestDiskSpaceReturnsWithoutWrites(t *testing.T) {
 			checkStore(t, s)
 		})
 	}
+}
+
+// A replica queues the slots with dead ids, but only its primary reclaims them.
+func TestDiskSpaceReturnsOnReplica(t *testing.T) {
+	t.Parallel()
+	seeds.SkipSequential(t)
+	rng := rand.New(rand.NewPCG(seeds.Next(t), 0))
+	primary, o := loadForShrink(t, 512)
+	o.FS, o.Follow = vfs.NewMem(), true
+	replica := openTest(t, "d", o)
+	replaceCollections(t, primary, "set", 1)
+	mustSet(t, primary, "set0", "v")
+	poll.Until(t, "the set is reclaimed", func() bool { return primary.Stats().ReclaimedIDs == 1 })
+	catchUp(t, rng, primary, replica)
+	if n := replica.Stats().ReclaimQueue; n != 0 {
+		t.Errorf("%d slots await reclamation on the replica", n)
+	}
+	if err := replica.Flush(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	deleteForShrink(t, primary)
+	catchUp(t, rng, primary, replica)
+	poll.Within(t, "the disk space is freed", 2*time.Minute, func() bool { return dataFileBytes(o.FS) < 2<<20 })
+	checkStore(t, replica)
 }
 
 func TestStoreBytesCountsBlobFilesAfterRestart(t *testing.T) {
