@@ -29,7 +29,7 @@ const (
 	// segmentSawtooth is the amplitude of an index's number of tables. This workload adds a segment
 	// of two tables to the largest tier in each cycle, and a merge starts when the tier has eight.
 	segmentSawtooth = 2 * 8
-	// workerThreads is the number of idle workers that a node keeps after a burst of slow requests.
+	// workerThreads is the maximum number of idle workers that a node keeps after a burst.
 	workerThreads = 16
 
 	mib = 1 << 20
@@ -69,9 +69,8 @@ var gauges = []struct {
 	{"node", "index files", "index_files", 1, harness.Median, tolerance{0.1, segmentSawtooth}},
 	{"node", "other files", "other_files", 1, harness.Median, tolerance{0.1, 4}},
 	{"node", "search index, MiB", "cairn_search_disk_bytes", mib, mean, tolerance{0.1, 1}},
-	// Snapshots upload more while the stores merge their blob files, which they all do at about
-	// the same time. An object that is never pruned raises the minimum as much as the mean.
-	{"backup", "size, MiB", "backup_bytes", mib, slices.Min[[]float64], tolerance{0.1, 16}},
+	// Merged blob files and an extra full snapshot can together add 16% to half of the cycles.
+	{"backup", "size, MiB", "backup_bytes", mib, mean, tolerance{0.2, 16}},
 	{"backup", "files", "backup_files", 1, mean, tolerance{0.2, 4}},
 }
 

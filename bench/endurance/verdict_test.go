@@ -148,16 +148,18 @@ func TestFullWorkerPoolIsNoLeak(t *testing.T) {
 	}
 }
 
-// The stores merge their blob files during about 15 minutes, in which the backup is a third larger.
+// While the stores merge their blob files, the backup is a quarter larger for about 16 minutes.
 func TestBlobFileMergesAreNoBackupGrowth(t *testing.T) {
 	t.Parallel()
-	samples := steadySamples(75, func(s *sample, m float64) {
-		if m > 53 && m < 68 {
-			s.Sources["backup"]["backup_bytes"] *= 1.33
+	for start := 27.0; start < 75; start += 2 {
+		samples := steadySamples(75, func(s *sample, m float64) {
+			if m > start && m < start+16 {
+				s.Sources["backup"]["backup_bytes"] *= 1.25
+			}
+		})
+		if err := judge(io.Discard, samples, testCycle, testRate); err != nil {
+			t.Errorf("from minute %v: %v", start, err)
 		}
-	})
-	if err := judge(io.Discard, samples, testCycle, testRate); err != nil {
-		t.Error(err)
 	}
 }
 
