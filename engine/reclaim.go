@@ -79,8 +79,8 @@ func (r *reclaimer) len() int {
 	return len(r.queue)
 }
 
-// backlog returns the number of slots that this store has yet to reclaim. A follower has none: it
-// applies its primary's deletions, and its queue only grows until it is promoted.
+// backlog returns the number of slots that this store has yet to reclaim. It is 0 on a follower,
+// which applies its primary's deletions and keeps the queue only for a promotion.
 func (r *reclaimer) backlog() int {
 	if r.s.Following() {
 		return 0

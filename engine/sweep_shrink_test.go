@@ -23,7 +23,7 @@ func loadForShrink(t *testing.T, separateBytes int) (*Store, Options) {
 	o := testOptions(vfs.NewMem())
 	o.RecordCacheBytes, o.MemTableBytes, o.LogSegmentBytes = 64<<20, 16<<20, 4<<20
 	o.SeparateBytes, o.FreeSpaceReserve, o.settleTime = separateBytes, 1, 1
-	o.LogBacklogBytes = 64 << 20 // for a replica
+	o.LogBacklogBytes = 64 << 20 // retains the log until a replica catches up
 	s := openTest(t, "d", o)
 	rng, value := rand.NewChaCha8([32]byte{3}), make([]byte, shrinkValue)
 	for i := range shrinkKeys {

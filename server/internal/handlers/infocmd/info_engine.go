@@ -113,9 +113,9 @@ var storeFields = []EngineField{
 		stat(func(s *engine.Stats) uint64 { return s.CorruptRecords })},
 	{"engine_background_errors", "cairn_engine_background_errors_total", 0, "flushes and compactions that failed and were retried", "0", "growing: store files cannot be written",
 		stat(func(s *engine.Stats) uint64 { return s.BackgroundErrors })},
-	{"engine_reclaimed_values", "cairn_engine_reclaimed_values_total", 0, "deleted large values whose sub-keys have been reclaimed", "grows with deletions", "",
+	{"engine_reclaimed_values", "cairn_engine_reclaimed_values_total", 0, "deleted large values whose sub-keys have been reclaimed", "grows with deletions on a primary", "",
 		stat(func(s *engine.Stats) uint64 { return s.ReclaimedIDs })},
-	{"engine_reclaim_slots_pending", "cairn_engine_reclaim_slots_pending", 0, "slots with deleted large values whose sub-keys await reclamation", "0 once deletions stop, and on a replica", "growing for hours",
+	{"engine_reclaim_slots_pending", "cairn_engine_reclaim_slots_pending", 0, "slots with deleted large values whose sub-keys await reclamation", "0 once deletions stop; always 0 on a replica", "growing for hours",
 		stat(func(s *engine.Stats) int { return s.ReclaimQueue })},
 
 	{"recovery_clean", "cairn_recovery_clean", 0, "whether the store had been closed cleanly before the last startup", "1; 0 for a new node", "0 without a known crash",
