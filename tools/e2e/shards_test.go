@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cairndb/cairn/tools/lincheck"
 	"github.com/cairndb/cairn/tools/poll"
 	"github.com/cairndb/cairn/tools/testnode"
 )
@@ -127,9 +128,8 @@ func settled(t *testing.T, nodes []*testnode.Node, slot int) error {
 				return fmt.Errorf("port %d: %v", n.Port, m)
 			}
 		}
-		owner := slotOwner(do(t, n, "CLUSTER", "NODES"), slot)
-		if v, err := n.Do("CLUSTER", "SETSLOT", strconv.Itoa(slot), "NODE", owner); err != nil || strings.Contains(v.Text, "migration") {
-			return fmt.Errorf("port %d: SETSLOT: %q, %v", n.Port, v.Text, err)
+		if err := lincheck.CheckUnreserved(n.Do, slot); err != nil {
+			return fmt.Errorf("port %d: %w", n.Port, err)
 		}
 	}
 	return nil

@@ -3,10 +3,13 @@ package lincheck
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/cairndb/cairn/server/wire"
 )
 
 // Mover migrates slots between shards, key by key.
@@ -105,4 +108,19 @@ func (m *Mover) migrateKeys(ctx context.Context, slot string, source, target str
 		}
 	}
 	return ctx.Err()
+}
+
+// CheckUnreserved returns an error if CLUSTER MIGRATESLOTS has reserved a slot on the node that do
+// sends commands to.
+func CheckUnreserved(do func(args ...string) (wire.Value, error), slot int) error {
+	// The probe names no existing node. If it named the owner, it could take the slot back from a
+	// shard that has received it meanwhile.
+	v, err := do("CLUSTER", "SETSLOT", strconv.Itoa(slot), "NODE", strings.Repeat("0", 40))
+	if err != nil {
+		return err
+	}
+	if !strings.Contains(v.Text, "Unknown node") && !strings.Contains(v.Text, "only with masters") {
+		return fmt.Errorf("SETSLOT %d: %s", slot, v.Text)
+	}
+	return nil
 }

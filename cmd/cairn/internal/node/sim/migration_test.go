@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/cairndb/cairn/cluster/slotmap"
+	"github.com/cairndb/cairn/tools/lincheck"
 	"github.com/cairndb/cairn/tools/poll"
 	"github.com/cairndb/cairn/tools/seeds"
 	"github.com/cairndb/cairn/tools/soak"
@@ -206,6 +207,9 @@ func TestFailoverWhileSlotsMove(t *testing.T) {
 				do(t, m.source, "CONFIG", "SET", "slot-migration-max-bandwidth", "500")
 				m.start(t)
 				awaitState(t, m.source, "snapshotting")
+				if lincheck.CheckUnreserved(m.source.Do, m.first) == nil {
+					t.Fatal("the source has not reserved the slots that it migrates")
+				}
 				failOver(t, nodes, victim, c.kill)
 			} else {
 				b := victim.BreakAt(c.step)
@@ -259,13 +263,12 @@ func failOver(t *testing.T, nodes []*Node, primary *Node, kill bool) {
 func awaitNoMigration(t *testing.T, nodes []*Node, slot int) {
 	t.Helper()
 	poll.Succeeds(t, time.Minute, func() error {
-		owner := idOf(t, ownerOfSlots(t, nodes, slot, slot))
 		for _, n := range nodes {
 			if migrating(t, n) {
 				return fmt.Errorf("%v: %v", n, migrations(t, n))
 			}
-			if v, err := n.Do("CLUSTER", "SETSLOT", strconv.Itoa(slot), "NODE", owner); err != nil || strings.Contains(v.Text, "migration") {
-				return fmt.Errorf("%v: SETSLOT: %q, %v", n, v.Text, err)
+			if err := lincheck.CheckUnreserved(n.Do, slot); err != nil {
+				return fmt.Errorf("%v: %w", n, err)
 			}
 		}
 		return nil
