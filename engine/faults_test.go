@@ -968,7 +968,13 @@ func TestScanUnreadable(t *testing.T) {
 		t.Errorf("KeysInSlot returned %q and no error", names)
 	}
 	f.on.Store(false)
-	if n, err := scan(); n != 1000 || err != nil {
-		t.Errorf("Scan after recovery: got %d keys, %v; want 1000", n, err)
-	}
+	// Pebble shares the opening of a table among readers, so a scan can still get the error of a
+	// background read that began earlier.
+	poll.Succeeds(t, time.Minute, func() error {
+		n, err := scan()
+		if err == nil && n != 1000 {
+			t.Errorf("Scan after recovery: got %d keys, want 1000", n)
+		}
+		return err
+	})
 }
