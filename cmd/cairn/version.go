@@ -8,7 +8,7 @@ import (
 
 // sourceVersion identifies builds that have no tag to go by. Between releases, it is the next
 // version followed by "-dev". The Makefile reads this declaration.
-const sourceVersion = "v1.0.0-dev"
+const sourceVersion = "v1.0.0-rc.1"
 
 // version is set by make, with -ldflags "-X main.version=…".
 var version string
