@@ -107,7 +107,7 @@ soak: test-binary ## run all tests at full size with a new seed, and the long an
 		$(or $(SOAK_PACKAGES),$(TEST_PACKAGES) ./tools/archtest ./tools/installtest)
 
 # The linters are pinned, and installed into CACHE on first use.
-GOLANGCI_VERSION = 2.12.2
+GOLANGCI_VERSION = 2.16.0
 GOLANGCI_DIR = $(CACHE)/golangci-lint-$(GOLANGCI_VERSION)
 ACTIONLINT_VERSION = 1.7.12
 ACTIONLINT_DIR = $(CACHE)/actionlint-$(ACTIONLINT_VERSION)
@@ -130,7 +130,7 @@ lint-source:
 	@unformatted=$$(gofmt -l .); test -z "$$unformatted" || { echo "gofmt needed: $$unformatted"; exit 1; }
 	@$(TESTRUN) -- $(TEST_FLAGS) ./tools/archtest
 
-lint-js: $(call escape,$(ESLINT_DIR))/node_modules/.bin/eslint ## run ESLint on the console and the Node.js tests (needs Node.js 20.19 or later)
+lint-js: $(call escape,$(ESLINT_DIR))/node_modules/.bin/eslint ## run ESLint on the console and the Node.js tests (needs Node.js 26)
 	NODE_PATH='$(ESLINT_DIR)/node_modules' '$<' --config tools/lint/eslint.config.cjs --max-warnings 0 cmd tools
 
 .PHONY: lint-actions vulncheck
@@ -148,13 +148,9 @@ else
 	GOBIN='$(ACTIONLINT_DIR)/bin' $(GO) install github.com/rhysd/actionlint/cmd/actionlint@v$(ACTIONLINT_VERSION)
 endif
 
-# conda-forge's build saves several minutes of compilation.
+# golangci-lint can check only the Go release that built it, and older ones.
 $(call escape,$(GOLANGCI_DIR))/bin/golangci-lint:
-ifneq ($(shell command -v micromamba),)
-	micromamba create -y -q -p '$(GOLANGCI_DIR)' -c conda-forge golangci-lint=$(GOLANGCI_VERSION)
-else
 	GOBIN='$(GOLANGCI_DIR)/bin' $(GO) install github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v$(GOLANGCI_VERSION)
-endif
 
 $(call escape,$(ESLINT_DIR))/node_modules/.bin/eslint:
 	@command -v npm >/dev/null || { echo 'ESLint needs Node.js and npm. Install them, or run only "make lint-go".'; exit 1; }

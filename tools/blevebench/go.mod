@@ -1,6 +1,6 @@
 module github.com/cairndb/cairn/tools/blevebench
 
-go 1.26.4
+go 1.27.0
 
 require github.com/blevesearch/bleve/v2 v2.6.3
 
