@@ -41,7 +41,7 @@ func (c *Cluster) HandleMoves(fn func(from slotmap.NodeID, conn net.Conn)) {
 }
 
 // CallKeyMigration sends a request to the other side of a key-by-key migration, which may execute
-// it twice or late. It returns errors.ErrUnsupported if that node runs an older release.
+// it twice or late.
 func (c *Cluster) CallKeyMigration(ctx context.Context, to slotmap.NodeID, request []byte) ([]byte, error) {
 	return c.keyCalls.Call(ctx, to, request)
 }

@@ -50,13 +50,16 @@ func (m *membership) confirmErasure(ctx context.Context, to slotmap.NodeID, e po
 	// A primary that has forgotten this node rejects it, as a new node at its address would. This
 	// node may not have learned of its removal, but then it still receives the log.
 	streaming := link != nil && link.Up && link.LastIO < starvedAfter
-	primaryCopy, err := m.askPrimary(ctx, primary)
-	if errors.Is(err, peers.ErrOtherNode) && (forgotten || streaming) {
-		primary.Down, forgotten, err = false, true, nil
+	a := storageQuery{Sync: true}.ask(ctx, m.storage.calls.CallDirect, s.Primary)
+	if errors.Is(a.err, peers.ErrOtherNode) && (forgotten || streaming) {
+		primary.Down, forgotten, a.err = false, true, nil
+	} else {
+		primary.Down = a.err != nil
+		a.update(primary)
 	}
-	if primaryCopy != nil {
-		own.Ahead, own.Diverged = ownCopy.compare(primaryCopy)
-	} else if err == nil { // without the primary's history, only a connection since the failover is proof
+	if a.Copy != nil {
+		own.Ahead, own.Diverged = ownCopy.compare(a.Copy)
+	} else if a.err == nil { // without the primary's history, only a connection since the failover is proof
 		own.Diverged = !streaming && own.Term < s.Epoch
 	}
 	if ok, refusals := policy.MayErase(members, own.ID, e); !ok {
@@ -66,21 +69,6 @@ func (m *membership) confirmErasure(ctx context.Context, to slotmap.NodeID, e po
 		return nil, nil
 	}
 	return s, nil
-}
-
-// askPrimary has the primary sync its log, and returns the state of its data, if it reports that.
-// It fails if the primary accepts no stream, which is all that an older release can be asked.
-func (m *membership) askPrimary(ctx context.Context, primary *policy.Member) (*copyReport, error) {
-	ctx, cancel := context.WithTimeout(ctx, storageCallTimeout)
-	defer cancel()
-	id := slotmap.NodeID(primary.ID)
-	err := m.storage.calls.Reach(ctx, id)
-	if primary.Down = err != nil; primary.Down {
-		return nil, err
-	}
-	a := storageQuery{Sync: true}.ask(ctx, m.storage.calls.Call, id)
-	a.update(primary)
-	return a.Copy, nil
 }
 
 // compare returns policy.Member's Ahead and Diverged for a replica. The primary's report must be

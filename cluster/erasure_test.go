@@ -36,13 +36,9 @@ func TestMayDiscardData(t *testing.T) {
 		a.AttachCopyState(func() (differs, repairing bool) { return true, false })
 		wantKept(t, a.MayDiscardData(""), "differs")
 	})
-	runShard(t, "older release", func(t *testing.T, p, a, _ *fakeStore) {
+	runShard(t, "no report", func(t *testing.T, p, a, _ *fakeStore) {
 		a.hasKeys.Store(true)
-		p.downgrade()
-		if err := a.MayDiscardData(""); err != nil {
-			t.Fatal(err)
-		}
-		p.stop()
+		p.stopReporting()
 		wantKept(t, a.MayDiscardData(""), "only copy")
 	})
 }

@@ -115,7 +115,10 @@ func (f *founder) due() (founders []epoch.Founder, candidates []slotmap.NodeID, 
 		return nil, nil, false
 	}
 	founders, due = t.Founders()
-	return founders, t.BallotNodes(), due
+	for _, n := range t.Nodes() {
+		candidates = append(candidates, n.ID)
+	}
+	return founders, candidates, due
 }
 
 // awaitTable waits until this node has a table of the group, and publishes it.

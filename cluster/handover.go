@@ -248,8 +248,8 @@ func (f *failover) grant(ctx context.Context, g *epoch.Group, s *epoch.Shard, to
 	res, err := f.group.Propose(ctx, r)
 	switch {
 	case err == nil:
-		// Wait for the new primary to learn of its grant. Clients are redirected to it next, and a
-		// node of the previous release would redirect them back until then.
+		// Wait for the new primary to learn of its grant. Clients are redirected to it next, and it
+		// cannot serve them until then.
 		learning, cancel := context.WithTimeout(ctx, successorTimeout)
 		defer cancel()
 		g.AwaitAt(learning, to, res.Version)

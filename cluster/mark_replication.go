@@ -28,8 +28,7 @@ const (
 )
 
 // markReplicator copies a primary's SETSLOT marks to its replicas, which sync them to nodes.conf.
-// It uses the cluster bus, because older releases reject unknown records in the log and in the Raft
-// group's table. A replica of such a release is skipped.
+// It uses the cluster bus, so neither the log nor the Raft group's table contains marks.
 type markReplicator struct {
 	env
 	calls   *peers.Calls
@@ -231,9 +230,6 @@ func (m *markReplicator) push(ctx context.Context, id slotmap.NodeID, r *markRep
 			return err
 		}
 		response, err := m.calls.Call(ctx, id, request)
-		if errors.Is(err, errors.ErrUnsupported) {
-			break
-		}
 		if err != nil {
 			return err
 		}

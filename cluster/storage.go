@@ -89,7 +89,7 @@ type storageReport struct {
 	// Electable is set if the node would be a candidate after the sender's exit. Current is set if
 	// it has all acknowledged writes, or all that the sender is able to send.
 	Electable, Current bool
-	// Copy is nil in the report of an older release.
+	// Copy is nil if the storage is unwritable.
 	Copy *copyReport `json:",omitempty"`
 }
 
@@ -211,10 +211,9 @@ type storageAnswer struct {
 	err  error
 }
 
-// update adds the answer to the description of its sender. A release without reports counts as
-// healthy.
+// update adds the answer to the description of its sender.
 func (a *storageAnswer) update(m *policy.Member) {
-	if m.Silent = a.err != nil && !errors.Is(a.err, errors.ErrUnsupported); a.err != nil {
+	if m.Silent = a.err != nil; m.Silent {
 		return
 	}
 	m.Storage, m.NearlyFull, m.NoFailover = policy.Storage(a.Storage).Known(), a.NearlyFull, a.NoFailover

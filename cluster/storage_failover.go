@@ -142,7 +142,6 @@ func (c *Cluster) CheckFailover(ctx context.Context) error {
 func checkCandidate(a storageAnswer) error {
 	m := policy.Member{ID: string(a.from), Unwilling: !a.Electable, Lagging: !a.Current}
 	a.update(&m)
-	m.Silent = a.err != nil // even for an older release, because an exit cannot be undone
 	switch _, refusals := policy.Successor([]policy.Member{m}, policy.HungDisk); {
 	case len(refusals) == 0:
 		return nil
@@ -154,7 +153,7 @@ func checkCandidate(a storageAnswer) error {
 }
 
 // hasQuorum reports whether a quorum of voters can append to their Raft logs. This node counts only
-// if withSelf is set. A voter of an older release counts if call can identify it.
+// if withSelf is set.
 func (f *failover) hasQuorum(ctx context.Context, call callFunc, voters []slotmap.NodeID, withSelf bool) bool {
 	self := f.table.View().Self().ID
 	others := slices.DeleteFunc(slices.Clone(voters), func(id slotmap.NodeID) bool { return id == self })
@@ -163,7 +162,7 @@ func (f *failover) hasQuorum(ctx context.Context, call callFunc, voters []slotma
 		missing--
 	}
 	return missing == 0 || f.storage.askUntil(ctx, call, others, storageQuery{}, func(a storageAnswer) bool {
-		if a.CanVote || errors.Is(a.err, errors.ErrUnsupported) {
+		if a.CanVote {
 			missing--
 		}
 		return missing == 0

@@ -73,8 +73,8 @@ func (f *fakeStore) hang() {
 	f.AttachStorageCheck(func(ctx context.Context) (Storage, bool) { <-ctx.Done(); return StorageOK, false })
 }
 
-// downgrade makes the node look like a release without storage reports.
-func (f *fakeStore) downgrade() { f.peers.Channel(kindStorage).Handle(nil) }
+// stopReporting makes the node reject requests for its storage report.
+func (f *fakeStore) stopReporting() { f.peers.Channel(kindStorage).Handle(nil) }
 
 func (f *fakeStore) configure(change func(*Settings)) {
 	change(&f.o.Settings)
@@ -143,10 +143,10 @@ func TestHandOverForStorage(t *testing.T) {
 		p.handsOverTo(b, StorageCorrupt)
 		wantNoSuccessor(t, p.tryHandOver(StorageCorrupt), "not a primary")
 	})
-	runShard(t, "older release", func(_ *testing.T, p, a, b *fakeStore) {
+	runShard(t, "no report", func(t *testing.T, p, a, b *fakeStore) {
 		a.configure(func(s *Settings) { s.ReplicaNoFailover = true })
-		b.downgrade()
-		p.handsOverTo(b, StorageUnwritable)
+		b.stopReporting()
+		wantNoSuccessor(t, p.tryHandOver(StorageUnwritable), "did not report")
 	})
 	for _, own := range []Storage{StorageCorrupt, StorageUnwritable} {
 		runShard(t, "replicas fall behind/"+own.String(), func(t *testing.T, p, a, b *fakeStore) {
@@ -200,7 +200,7 @@ func TestCheckFailover(t *testing.T) {
 		wantNoSuccessor(t, p.CheckFailover(t.Context()), "its data is too old")
 		a.configure(func(s *Settings) { s.ReplicaNoFailover = true })
 		wantNoSuccessor(t, p.CheckFailover(t.Context()), "cluster-replica-no-failover")
-		a.downgrade()
+		a.stopReporting()
 		wantNoSuccessor(t, p.CheckFailover(t.Context()), "did not report")
 	})
 	runShard(t, "quorum", func(t *testing.T, p, a, b *fakeStore) {

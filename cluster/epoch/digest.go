@@ -25,13 +25,7 @@ func (s stamp) append(b []byte) []byte {
 	return binary.AppendUvarint(binary.AppendUvarint(b, s.version), s.digest)
 }
 
-// stamp reads the stamp at the end of a call. Older releases send none.
-func (d *decoder) stamp() stamp {
-	if d.Len() == 0 {
-		return stamp{}
-	}
-	return stamp{d.Uvarint(), d.Uvarint()}
-}
+func (d *decoder) stamp() stamp { return stamp{d.Uvarint(), d.Uvarint()} }
 
 // keptDigests is the number of versions by which a node may lag and still compare its table.
 const keptDigests = 256
@@ -84,19 +78,13 @@ func (g *Group) ownDigest(cluster slotmap.NodeID, generation, version uint64) ui
 // askDigest returns a voter's digest for the version of t, or 0 if it is unknown.
 //
 // The request is a callFollow for any table, followed by cluster(20) generation version (uvarints).
-// An older release ignores that suffix and responds with its whole table, so it can take part.
 func (g *Group) askDigest(ctx context.Context, voter slotmap.NodeID, t *Table) uint64 {
 	if voter == g.o.Self {
 		return g.ownDigest(t.Cluster, t.Generation, t.Version)
 	}
 	b, _ := g.peers.call(ctx, voter, callFollow, appendVersion(followRequest(empty()), t))
-	switch d := newDecoder(b); d.Byte() {
-	case answerDigest:
+	if d := newDecoder(b); d.Byte() == answerDigest {
 		return d.Uvarint()
-	case answerDone:
-		if theirs, err := d.table(); err == nil && theirs.Cluster == t.Cluster && !theirs.Newer(t) && !t.Newer(theirs) {
-			return theirs.Digest()
-		}
 	}
 	return 0
 }

@@ -42,11 +42,13 @@
 // therefore stopped serving before its successor starts.
 //
 // Gossip keeps separate clusters apart (topology/foreign.go), but the nodes of one cluster can
-// still form two Raft groups, for example if some run an older release. A group that has not
-// granted anything yields to one that has, or to one with a smaller ID, by committing an entry to
-// its own log. Recover and Force start a new generation from the state of a single node. Both are
-// risky: decisions known only to the lost voters are lost, and if a majority of those voters
-// returns, two groups exist until those voters learn of the new generation (superseded.go).
+// still form two Raft groups, for example after Force on both sides of a partition. A group that
+// has not granted anything yields to one that has, or to one with a smaller ID, by committing an
+// entry to its own log.
+//
+// Recover and Force start a new generation from the state of a single node. Both are risky:
+// decisions known only to the lost voters are lost, and if a majority of those voters returns, two
+// groups exist until those voters learn of the new generation (superseded.go).
 //
 // # Corruption
 //
@@ -107,9 +109,6 @@
 // replace a primary within L of an early removal (awaitStableVoters). Every grant is then at least
 // L before or after every early change, and by that time every lease promised without knowledge of
 // the grant, or of the change, has expired. Voters are never added early; see Voter.Fresh.
-//
-// This does not cover a rolling upgrade in which a node of an older release becomes leader within L
-// of such removals and immediately replaces a primary.
 //
 // # Failover
 //

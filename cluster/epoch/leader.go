@@ -214,7 +214,7 @@ func (g *Group) change(m *member, c change, early bool) bool {
 }
 
 // invite prepares a node to become a voter and returns the incarnation of its log. round is that of
-// the founder's ballot, or 0 if the Raft group has a table. Older releases ignore it.
+// the founder's ballot, or 0 if the Raft group has a table.
 func (g *Group) invite(node slotmap.NodeID, id identity, round uint64) (uint64, error) {
 	if node == g.o.Self {
 		return id.incarnation, nil

@@ -208,7 +208,7 @@ func FuzzServerHandshake(f *testing.F) {
 	hello := append([]byte(magic), busVersion, byte(KindState))
 	f.Add(append(hello, make([]byte, 100)...))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		if _, _, err := serverHandshake(&pipe{Buffer: *bytes.NewBuffer(b)}, newKeyring([]string{"quarry"}, ""), nil, func(Kind) bool { return true }); err == nil {
+		if _, _, err := serverHandshake(&pipe{Buffer: *bytes.NewBuffer(b)}, newKeyring([]string{"quarry"}), nil, func(Kind) bool { return true }); err == nil {
 			t.Fatal("a peer without the secret was admitted")
 		}
 	})

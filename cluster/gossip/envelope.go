@@ -13,8 +13,8 @@ import (
 //	packet:         version(1) nonce(12) ciphertext(AES-256-GCM) tag(16)
 //	stream message: type(1) length(4, big endian) packet, which authenticates type and length
 //
-// This is the format of memberlist's own encryption, which earlier releases use, so it must not
-// change. memberlist encrypts for all peers with the same key, and so cannot reach both a node that
+// This is the format of memberlist's own encryption, and must not change.
+// memberlist encrypts for all peers with the same key, and so cannot reach both a node that
 // has only the old secret and one that has only the new one.
 const (
 	envelopeVersion  = 1

@@ -27,7 +27,7 @@ import (
 //
 //	salt(16) 4 × HMAC-SHA256(secret, "offer" salt)[:4]
 //
-// Hints prove nothing. Earlier releases send a random nonce, and treat an offer as one.
+// Hints prove nothing.
 //
 // Nodes of adjacent releases share a bus, so the version stays the same as long as an older node
 // can respond: nodes reject connection kinds that they do not support, and messages only grow at
@@ -124,7 +124,7 @@ func (r *keyring) offer() []byte {
 	return offer
 }
 
-// choose returns the newest key in a client's offer.
+// choose returns the newest key in a client's offer, or the newest of all if none is offered.
 func (r *keyring) choose(offer []byte) *key {
 	for _, k := range r.keys {
 		want := k.hint(offer)
@@ -134,7 +134,7 @@ func (r *keyring) choose(offer []byte) *key {
 			}
 		}
 	}
-	return r.original
+	return r.keys[0]
 }
 
 func nonce() []byte {

@@ -4,7 +4,6 @@ import (
 	"crypto/cipher"
 	"crypto/hmac"
 	"crypto/sha256"
-	"slices"
 	"sync"
 )
 
@@ -25,25 +24,21 @@ func derive(secret []byte, use string) []byte {
 // common, so they can learn a new secret in any order.
 type keyring struct {
 	keys []*key // newest first
-	// original is the key for peers of releases that cannot change their secret: the one with which
-	// this node started, for as long as it is accepted.
-	original *key
 	// upToDate holds the addresses of the peers that used the newest key when last dialed.
 	upToDate sync.Map
 }
 
-func newKeyring(history []string, original string) *keyring {
+func newKeyring(history []string) *keyring {
 	r := new(keyring)
 	for _, s := range history {
 		r.keys = append(r.keys, &key{derive([]byte(s), "cairn bus 1"), envelopeCipher(derive([]byte(s), "cairn gossip 1"))})
 	}
-	r.original = r.keys[max(0, slices.Index(history, original))]
 	return r
 }
 
 // SetSecrets replaces the secrets of a bus that was opened with one. history must hold one to four
 // non-empty secrets, newest first. Open connections are not affected.
-func (b *Bus) SetSecrets(history []string) { b.keyring.Store(newKeyring(history, b.o.Secret)) }
+func (b *Bus) SetSecrets(history []string) { b.keyring.Store(newKeyring(history)) }
 
 // noteHandshake records the key that the peer at addr chose.
 func (r *keyring) noteHandshake(addr string, k *key) {

@@ -47,6 +47,9 @@ func (ch *Channel) Dial(ctx context.Context, id slotmap.NodeID) (net.Conn, error
 	if !ok {
 		return nil, ErrUnknownNode
 	}
+	if err := ch.checkRelease(id); err != nil {
+		return nil, err
+	}
 	conn, err := ch.bus.Dial(ctx, addr, ch.kind)
 	if err != nil {
 		return nil, err
@@ -59,6 +62,13 @@ func (ch *Channel) Dial(ctx context.Context, id slotmap.NodeID) (net.Conn, error
 		return nil, fmt.Errorf("%s: %w", addr, err)
 	}
 	return conn, conn.SetDeadline(time.Time{})
+}
+
+func (ch *Channel) checkRelease(id slotmap.NodeID) error {
+	if n := ch.table.View().Node(id); n != nil {
+		return n.CheckRelease()
+	}
+	return nil
 }
 
 func (ch *Channel) sendHandshake(conn net.Conn, id slotmap.NodeID) error {
@@ -100,6 +110,9 @@ func (ch *Channel) answerHandshake(conn net.Conn) (from slotmap.NodeID, err erro
 		return "", err
 	}
 	expected, from := slotmap.DecodeNodeID(head), slotmap.DecodeNodeID(head[slotmap.NodeIDBytes:])
+	if err := ch.checkRelease(from); err != nil {
+		return "", err
+	}
 	status := byte(statusOK)
 	if v := ch.table.View(); expected != v.Self().ID || v.Node(from) == nil || v.Withdrawn() {
 		status = statusOther

@@ -229,7 +229,8 @@ func (m *Manager) Meet(ip string, busPort int) {
 			if err == nil || m.ctx.Err() != nil {
 				return
 			}
-			if time.Now().After(deadline) || errors.Is(err, gossip.ErrHandshake) || errors.Is(err, topology.ErrForeign) {
+			rejected := errors.Is(err, gossip.ErrHandshake) || errors.Is(err, topology.ErrForeign) || errors.Is(err, topology.ErrOldRelease)
+			if rejected || time.Now().After(deadline) {
 				m.log.Warn("cluster: CLUSTER MEET failed", "addr", addr, "err", err)
 				return
 			}

@@ -24,11 +24,10 @@ import (
 // The caller specifies the node that it expects at the address, so a different node there neither
 // merges nor reveals any state. A node that does not know the caller, because it was reset or has
 // forgotten it, responds with only its own record. No particular node is expected for CLUSTER MEET
-// (flagMeet), or when any node that knows the caller is acceptable (flagMember). A node of the
-// first release responds to flagMember as an unrelated node would.
+// (flagMeet), or when any node that knows the caller is acceptable (flagMember).
 //
-// A caller from another cluster gets statusOther, which no release takes for a successful MEET, and
-// this node's own record, which shows the reason.
+// A caller from another cluster, or of a release that is too old, gets statusOther, which no
+// release takes for a successful MEET, and this node's own record, which shows the reason.
 //
 // After a recovery, a node sends its own record to every unknown caller, so that a superseded node
 // learns of the recovery even if the survivors' addresses have changed.

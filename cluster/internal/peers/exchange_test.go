@@ -27,7 +27,7 @@ func FuzzAnswer(f *testing.F) {
 	a, b, c := fixture.ID("a"), fixture.ID("b"), fixture.ID("c")
 	state := &topology.State{Sender: b, CurrentEpoch: 9, Records: []topology.Record{
 		{
-			ID: b, Version: 12345, Epoch: 9, Slots: []slotmap.Range{{Last: 5460}}, Shard: fixture.ID("2"),
+			ID: b, Version: 12345, MaxFormat: 4, Epoch: 9, Slots: []slotmap.Range{{Last: 5460}}, Shard: fixture.ID("2"),
 			IP: "10.0.0.1", Hostname: "b.example", Zone: "eu-1a", Port: 6379, BusPort: 16379, Suspects: []slotmap.NodeID{c},
 			Primary: c, Offset: 77, Group: fixture.ID("f"), Generation: 3, Granted: true, ClaimsFrozen: true,
 		},

@@ -38,8 +38,7 @@ func (q *updateQueue) add(r topology.RelayedRecord) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	last, ok := q.records[r.ID]
-	newer := r.Version > last.Version || r.Version == last.Version && r.StorageChanges > last.StorageChanges
-	if ok && !newer || !ok && len(q.records) >= maxQueuedUpdates {
+	if ok && r.Version <= last.Version || !ok && len(q.records) >= maxQueuedUpdates {
 		return
 	}
 	q.records[r.ID] = r
@@ -60,8 +59,8 @@ type gossiper struct {
 	updates *updateQueue
 	// announced is the last announced version of this node's record.
 	announced atomic.Uint64
-	// nextForeignLog is in the table's time, and is guarded by the table's lock.
-	nextForeignLog int64
+	// nextRejectionLog is in the table's time, and is guarded by the table's lock.
+	nextRejectionLog int64
 
 	lifecycleMu wake.Mutex // held while gossip is started or stopped
 	running     atomic.Pointer[gossip.Gossip]
@@ -154,21 +153,25 @@ func (g *gossiper) mergeEncoded(b []byte) {
 	_ = g.merge(s, false) // logged
 }
 
-// foreignLogInterval limits the warnings about other clusters, because exchanges are retried.
-const foreignLogInterval = time.Minute
+// rejectionLogInterval limits the warnings about rejected nodes, because exchanges are retried.
+const rejectionLogInterval = time.Minute
 
-// merge merges a peer's state, unless it returns topology.ErrForeign. met is set for CLUSTER MEET.
+// merge merges a peer's state, unless it returns topology.ErrForeign or topology.ErrOldRelease. met
+// is set for CLUSTER MEET.
 func (g *gossiper) merge(s *topology.State, met bool) (err error) {
-	g.mergeAndRelay(func(t *topology.Table) ([]slotmap.NodeID, bool) {
-		now := g.table.Now()
+	g.mergeAndRelay(func(t *topology.Table) (updated []slotmap.NodeID, changed bool) {
+		now, event := g.table.Now(), "cluster: rejected a node; it can join only after CLUSTER RESET"
 		if err = t.CheckCluster(s); err == nil {
-			return t.MergeState(s, met, now)
+			if err = s.CheckRelease(); err == nil {
+				return t.MergeState(s, met, now)
+			}
+			event, updated = "cluster: rejected a node; it can join only after an upgrade", t.MergeSender(s, now)
 		}
-		if (met || t.Knows(s.Sender)) && now >= g.nextForeignLog {
-			g.nextForeignLog = now + foreignLogInterval.Milliseconds()
-			g.log.Warn("cluster: rejected a node; it can join only after CLUSTER RESET", "node", s.Sender, "err", err)
+		if (met || t.Knows(s.Sender)) && now >= g.nextRejectionLog {
+			g.nextRejectionLog = now + rejectionLogInterval.Milliseconds()
+			g.log.Warn(event, "node", s.Sender, "err", err)
 		}
-		return nil, false
+		return updated, len(updated) > 0
 	})
 	return err
 }

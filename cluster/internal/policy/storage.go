@@ -5,7 +5,7 @@ package policy
 type Storage uint8
 
 const (
-	// StorageOK is also assumed for a release that does not report its health.
+	// StorageOK means that no fault is known.
 	StorageOK Storage = iota
 	// StorageDegraded means that some files are corrupt, but all keys are intact.
 	StorageDegraded

@@ -86,8 +86,7 @@ func TestOlderMemberRestoresTheLimitOnDowntime(t *testing.T) {
 			t.Errorf("%s, the replica is %q, want %q", when, got, want)
 		}
 	}
-	w.tab.accept(&Record{ID: digitID("c"), Version: 2, BusPort: 1}, 0)
-	expect("after an older release has forwarded a record", policy.Current)
+	expect("while all members track", policy.Current)
 	w.tab.accept(&Record{ID: digitID("c"), Version: 3, BusPort: 1, Nonce: 7}, 0)
 	expect("after a member's downgrade", policy.Unconfirmed)
 }

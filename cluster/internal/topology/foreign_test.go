@@ -21,7 +21,7 @@ func TestCheckCluster(t *testing.T) {
 		"another cluster":             {[]Record{{ID: stranger, Group: theirs}}, ErrForeign},
 		"joining another cluster":     {[]Record{{ID: stranger}, {ID: digitID("d"), Group: theirs}}, ErrForeign},
 		"moved to another cluster":    {[]Record{{ID: peer, Group: theirs}}, ErrForeign},
-		"older release has merged":    {[]Record{{ID: stranger, Group: theirs}, {ID: self, Group: ours}}, ErrForeign},
+		"stranger knows this node":    {[]Record{{ID: stranger, Group: theirs}, {ID: self, Group: ours}}, ErrForeign},
 	} {
 		for _, learned := range []slotmap.NodeID{ours, ""} {
 			tab := New(Record{ID: self, Group: learned}, Settings{NodeTimeout: short}, 0)

@@ -13,25 +13,9 @@ import (
 //
 // The group may form without an unreachable primary and then replace it. A primary therefore serves
 // only under a founding lease from the electors until it holds a lease from the group.
-//
-// Older releases neither vote nor observe the founding lease, and their owner of slot 0 forms the
-// group on its own. While a cluster has such a node, all nodes follow the old rule: only the owner
-// of slot 0 forms the group, and only while it reaches every node.
 
 // minOwnerElectors is the smallest number of slot owners that retains a majority after losing one.
 const minOwnerElectors = 3
-
-// hasOlderRelease reports whether a node is known to form the group without ballots. A record that
-// this node or another one loaded from nodes.conf has no version, and does not show whether its
-// node uses ballots.
-func (t *Table) hasOlderRelease() bool {
-	for _, p := range t.peers {
-		if !p.Ballots && p.Version != 0 {
-			return true
-		}
-	}
-	return false
-}
 
 // unreachable reports whether a peer's process is gone or has been silent for the node timeout.
 func (p *peer) unreachable() bool { return p.connRefused || p.suspected }
@@ -56,16 +40,7 @@ func (t *Table) electorate() epoch.Electorate {
 		}
 	}
 	e.Quorum = len(e.Nodes)/2 + 1
-	if t.hasOlderRelease() {
-		e.Nodes = slices.DeleteFunc(e.Nodes, func(id slotmap.NodeID) bool { return !t.peers[id].Ballots })
-		e.Quorum = len(e.Nodes)
-	}
 	return e
-}
-
-// BallotNodes returns the nodes that can vote on forming the Raft group.
-func (t *Table) BallotNodes() []slotmap.NodeID {
-	return slices.DeleteFunc(t.ids(), func(id slotmap.NodeID) bool { return !t.peers[id].Ballots })
 }
 
 // FounderRank returns this node's position among the candidates for forming the group: the owner of
@@ -74,14 +49,10 @@ func (t *Table) FounderRank(now int64) (rank int, ok bool) {
 	if !t.me().ClaimsFrozen || t.KnowsGroup() || t.duplicates.lost || t.MayBeDuplicate(now) {
 		return 0, false
 	}
-	first, mixed := t.owners.Owner(0), false
-	for _, p := range t.peers {
-		mixed = mixed || !p.Ballots // a peer of unknown release counts as older
-	}
+	first := t.owners.Owner(0)
 	for id, p := range t.peers {
 		switch {
-		case id == t.self:
-		case p.unreachable() && !mixed:
+		case id == t.self, p.unreachable():
 		case p.stored || !p.gossipAlive || !p.ClaimsFrozen:
 			return 0, false
 		case id == first || id < t.self:
@@ -91,7 +62,7 @@ func (t *Table) FounderRank(now int64) (rank int, ok bool) {
 	if first == t.self {
 		return 0, true
 	}
-	return rank, !mixed
+	return rank, true
 }
 
 // Founders returns all shards as gossip knows them, for the group to adopt. ok is false while a
@@ -129,7 +100,7 @@ func (t *Table) Founders() (all []epoch.Founder, ok bool) {
 
 // NeedsFoundingLease reports whether the group could form without this node and replace it.
 func (t *Table) NeedsFoundingLease() bool {
-	return t.grants == nil && t.me().ClaimsFrozen && len(t.me().Slots) > 0 && !t.hasOlderRelease()
+	return t.grants == nil && t.me().ClaimsFrozen && len(t.me().Slots) > 0
 }
 
 // freezeClaims announces, once all slots are assigned, that this node will no longer change its own

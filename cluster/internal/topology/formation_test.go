@@ -67,21 +67,16 @@ func TestFounderRank(t *testing.T) {
 		rank   int
 		ok     bool
 	}{
-		"all nodes up":                       {func(*Table) {}, 2, true},
-		"first node killed":                  {func(t *Table) { t.Refused(a, true, 0) }, 1, true},
-		"both nodes killed":                  {func(t *Table) { t.Refused(a, true, 0); t.Refused(b, true, 0) }, 0, true},
-		"killed before freezing its claims":  {func(t *Table) { t.Refused(a, true, 0); t.peers[a].ClaimsFrozen = false }, 1, true},
-		"unresponsive for the node timeout":  {func(t *Table) { t.silent(a, 0); t.detect(short.Milliseconds()) }, 1, true},
-		"briefly unresponsive":               {func(t *Table) { t.silent(a, 0) }, 0, false},
-		"claims may change":                  {func(t *Table) { t.peers[b].ClaimsFrozen = false }, 0, false},
-		"known from nodes.conf only":         {func(t *Table) { t.peers[b].stored = true }, 0, false},
-		"another node has a group":           {func(t *Table) { t.peers[b].Group = digitID("f") }, 0, false},
-		"first node runs an older release":   {func(t *Table) { t.peers[a].Ballots = false; t.Refused(a, true, 0) }, 0, false},
-		"another node runs an older release": {func(t *Table) { t.peers[b].Ballots = false; t.Refused(a, true, 0) }, 0, false},
-		"first node may run an older release": {func(t *Table) {
-			t.peers[a].Ballots, t.peers[a].stored = false, true
-			t.Refused(a, true, 0)
-		}, 0, false},
+		"all nodes up":                      {func(*Table) {}, 2, true},
+		"first node killed":                 {func(t *Table) { t.Refused(a, true, 0) }, 1, true},
+		"both nodes killed":                 {func(t *Table) { t.Refused(a, true, 0); t.Refused(b, true, 0) }, 0, true},
+		"killed before freezing its claims": {func(t *Table) { t.Refused(a, true, 0); t.peers[a].ClaimsFrozen = false }, 1, true},
+		"unresponsive for the node timeout": {func(t *Table) { t.silent(a, 0); t.detect(short.Milliseconds()) }, 1, true},
+		"briefly unresponsive":              {func(t *Table) { t.silent(a, 0) }, 0, false},
+		"claims may change":                 {func(t *Table) { t.peers[b].ClaimsFrozen = false }, 0, false},
+		"known from nodes.conf only":        {func(t *Table) { t.peers[b].stored = true }, 0, false},
+		"another node has a group":          {func(t *Table) { t.peers[b].Group = digitID("f") }, 0, false},
+		"killed before this node restarted": {func(t *Table) { t.peers[a].stored = true; t.Refused(a, true, 0) }, 1, true},
 	} {
 		tab := covered(t)
 		tab.self = c
@@ -90,15 +85,6 @@ func TestFounderRank(t *testing.T) {
 		if rank, ok := tab.FounderRank(0); ok != tc.ok || ok && rank != tc.rank {
 			t.Errorf("%s: rank %d, ok %v", name, rank, ok)
 		}
-	}
-
-	tab := covered(t)
-	tab.peers[b].Ballots = false
-	if rank, ok := tab.FounderRank(0); rank != 0 || !ok || tab.NeedsFoundingLease() {
-		t.Error("the owner of slot 0 does not follow the legacy rule in a mixed-version cluster")
-	}
-	if tab.Refused(c, true, 0); func() bool { _, ok := tab.FounderRank(0); return ok }() {
-		t.Error("a mixed-version cluster forms the Raft group while a node is down")
 	}
 }
 
@@ -118,22 +104,5 @@ func TestElectorate(t *testing.T) {
 	expect("two owners", 2, false, a, b, c)
 	third := Record{ID: d, Epoch: 3, Shard: digitID("3"), Slots: ranges("16000-16383"), Version: 1, BusPort: 1, Nonce: 1}
 	tab.mergeRecords([]Record{third}, 1)
-	expect("an older release", 2, false, a, b)
-	third.Ballots = true
-	tab.mergeRecords([]Record{third}, 1)
-	expect("the flag arrives directly", 2, false, a, b, d)
-	third.Ballots, third.Version = false, 2
-	tab.mergeRecords([]Record{third}, 1)
-	expect("an older release drops the flag", 2, false, a, b, d)
-}
-
-// A restarted node forwards records from nodes.conf, which stores neither a record's version nor
-// its node's release.
-func TestStoredRecordKeepsFoundingLease(t *testing.T) {
-	t.Parallel()
-	tab := covered(t)
-	tab.mergeRecords([]Record{{ID: digitID("d"), Shard: digitID("3"), BusPort: 1}}, 0)
-	if !tab.NeedsFoundingLease() {
-		t.Error("a record from nodes.conf is mistaken for that of an older release")
-	}
+	expect("three owners", 2, false, a, b, d)
 }

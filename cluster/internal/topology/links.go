@@ -2,22 +2,12 @@ package topology
 
 import "github.com/cairndb/cairn/replication"
 
-// Link returns the status of the replica's connection to this node, or nil if it has none.
-func (n *Node) Link(links []replication.ReplicaStatus) *replication.ReplicaStatus {
-	if link := newestLink(links, func(r *replication.ReplicaStatus) bool { return r.NodeID == string(n.ID) }); link != nil {
-		return link
-	}
-	// After CLUSTER RESET HARD, an earlier release connects under its former ID until it restarts.
-	return newestLink(links, func(r *replication.ReplicaStatus) bool {
-		return r.Address == n.IP && r.Port != 0 && (r.Port == n.Port || r.Port == n.TLSPort)
-	})
-}
-
-// newestLink ignores a previous connection, which may linger without acknowledged offsets.
-func newestLink(links []replication.ReplicaStatus, match func(*replication.ReplicaStatus) bool) (newest *replication.ReplicaStatus) {
+// Link returns the status of the replica's connection to this node, or nil if it has none. It
+// ignores a previous connection, which may linger without acknowledged offsets.
+func (n *Node) Link(links []replication.ReplicaStatus) (newest *replication.ReplicaStatus) {
 	for i := range links {
 		r := &links[i]
-		if match(r) && (newest == nil || r.Written > newest.Written || r.Written == newest.Written && r.Lag < newest.Lag) {
+		if r.NodeID == string(n.ID) && (newest == nil || r.Written > newest.Written || r.Written == newest.Written && r.Lag < newest.Lag) {
 			newest = r
 		}
 	}

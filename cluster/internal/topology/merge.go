@@ -84,48 +84,10 @@ func (t *Table) accept(r *Record, now int64) bool {
 		p = &peer{created: now, liveness: newLiveness(now)}
 		t.peers[r.ID] = p
 	} else if p.Version >= r.Version {
-		completed := p.Version == r.Version && p.complete(r)
-		relabeled := p.mergeHostLabel(r)
-		return p.mergeStorage(r) || completed || relabeled
-	}
-	was := p.Record
-	p.Record = *r
-	if was.Nonce == r.Nonce && was.Version != 0 { // same process, so same release
-		p.Ballots, p.MaxFormat = r.Ballots || was.Ballots, max(r.MaxFormat, was.MaxFormat)
-		p.mergeStorage(&was)
-		p.mergeHostLabel(&was)
-		if !r.Reported {
-			p.Tracks = was.Tracks
-		}
-	}
-	t.recordReports(p, now)
-	return true
-}
-
-// complete restores the fields that an older release dropped when it forwarded the record. It takes
-// them from another copy of the same version, and reports whether any field was missing.
-func (p *peer) complete(r *Record) bool {
-	missing := p.TLSPort == 0 && r.TLSPort != 0 || !p.Ballots && r.Ballots || p.Zone == "" && r.Zone != ""
-	if missing {
-		p.TLSPort, p.Ballots = max(p.TLSPort, r.TLSPort), p.Ballots || r.Ballots
-		p.Zone = max(p.Zone, r.Zone)
-	}
-	if p.Nonce == r.Nonce && p.MaxFormat < r.MaxFormat {
-		p.MaxFormat, missing = r.MaxFormat, true
-	}
-	if p.Nonce == r.Nonce && !p.Reported && r.Reported {
-		p.Tracking, missing = r.Tracking, true
-	}
-	return missing
-}
-
-// mergeHostLabel adopts the label in another record of the same process if it is more recent, and
-// reports whether it was.
-func (r *Record) mergeHostLabel(other *Record) bool {
-	if r.Nonce != other.Nonce || r.HostLabelChanges >= other.HostLabelChanges {
 		return false
 	}
-	r.HostLabel, r.HostLabelChanges = other.HostLabel, other.HostLabelChanges
+	p.Record = *r
+	t.recordReports(p, now)
 	return true
 }
 

@@ -56,25 +56,19 @@ type Record struct {
 	Unlinked bool
 	// Unsynced is set for a replica that has not completed its first sync and so serves no reads.
 	Unsynced bool
-	// Ballots is set if the node forms the Raft group by ballots and observes the founding lease
-	// (formation.go). Older releases do neither.
-	Ballots bool
 	// Joined is the Version at which the node last joined a cluster by CLUSTER MEET, or 0 if
 	// unknown.
 	Joined uint64
-	// MaxFormat is the newest data format that the node reads. It is 0 for a release that reads only
-	// format 1, and for a record that comes from nodes.conf or that such a release has forwarded.
+	// MaxFormat is the newest data format that the node reads. It is 0 if unknown.
 	MaxFormat uint8
-	// Storage is the health of the node's storage, and StorageChanges counts its changes in this
-	// process. An older release drops both when it forwards the record, so the count, not Version,
-	// determines which health is the latest.
-	Storage        Storage
-	StorageChanges uint64
+	// Storage is the health of the node's storage.
+	Storage Storage
 	Tracking
-	// HostLabel is cluster-host-label, or empty. HostLabelChanges counts its changes in this process,
-	// which distinguishes a label that was removed from one that an older release has dropped.
-	HostLabel        string
-	HostLabelChanges uint64
+	// HostLabel is cluster-host-label, or empty.
+	HostLabel string
+	// storageChanges and hostLabelChanges are only forwarded. Release 1.0.0-rc.1 sets them, and
+	// ignores a change of Storage or HostLabel if the count has decreased.
+	storageChanges, hostLabelChanges uint64
 }
 
 // machine identifies the host that the node runs on.
@@ -120,7 +114,7 @@ const (
 	flagLost
 	flagUnlinked
 	flagUnsynced
-	flagBallots
+	flagBallots // always set: 1.0.0-rc.1 would otherwise serve without the founding lease
 )
 
 // Tracking flags, which must not change either.
@@ -130,8 +124,9 @@ const (
 	flagFinal
 )
 
-// AppendState appends the encoding that DecodeState reads. Nodes of different
-// releases must interoperate, so fields may only be added, at the end of a record:
+// AppendState appends the encoding that DecodeState reads. Nodes of adjacent releases must
+// interoperate, so fields may only be added, at the end of a record. A node drops the fields that
+// it does not know when it forwards a record.
 //
 //	format(1) sender(20) currentEpoch(uvarint) n(uvarint) n × ( length(uvarint) record )
 //	record: claim (slotmap.AppendClaim) version(uvarint) shard(20) ip(string) hostname(string)
@@ -173,7 +168,7 @@ func AppendRecord(b []byte, r *Record) []byte {
 	b = binary.AppendUvarint(b, r.Offset)
 	b = r.Group.Append(b)
 	b = binary.AppendUvarint(b, r.Generation)
-	flags := byte(0)
+	flags := flagBallots
 	if r.Granted {
 		flags |= flagGranted
 	}
@@ -195,21 +190,18 @@ func AppendRecord(b []byte, r *Record) []byte {
 	if r.Lost {
 		flags |= flagLost
 	}
-	if r.Ballots {
-		flags |= flagBallots
-	}
 	b = append(b, flags)
 	b = binary.AppendUvarint(b, uint64(r.TLSPort))
 	b = binary.AppendUvarint(b, r.Joined)
 	b = appendString(b, r.Zone)
 	b = append(b, r.MaxFormat, byte(r.Storage))
-	b = binary.AppendUvarint(b, r.StorageChanges)
+	b = binary.AppendUvarint(b, r.storageChanges)
 	b = appendTracking(b, r.Tracking)
 	return appendHostLabel(b, r)
 }
 
 func appendHostLabel(b []byte, r *Record) []byte {
-	return binary.AppendUvarint(appendString(b, r.HostLabel), r.HostLabelChanges)
+	return binary.AppendUvarint(appendString(b, r.HostLabel), r.hostLabelChanges)
 }
 
 func appendTracking(b []byte, t Tracking) []byte {
@@ -324,7 +316,7 @@ func (d *decoder) record() (r Record) {
 		flags := d.Byte()
 		r.Granted, r.ClaimsFrozen, r.Unclean = flags&flagGranted != 0, flags&flagClaimsFrozen != 0, flags&flagUnclean != 0
 		r.Unlinked, r.Unsynced = flags&flagUnlinked != 0, flags&flagUnsynced != 0
-		r.NoFailover, r.Lost, r.Ballots = flags&flagNoFailover != 0, flags&flagLost != 0, flags&flagBallots != 0
+		r.NoFailover, r.Lost = flags&flagNoFailover != 0, flags&flagLost != 0
 	}
 	if d.Len() > 0 {
 		r.TLSPort = d.port()
@@ -339,7 +331,7 @@ func (d *decoder) record() (r Record) {
 		r.MaxFormat = d.Byte()
 	}
 	if d.Len() > 0 {
-		r.Storage, r.StorageChanges = Storage(d.Byte()), d.Uvarint()
+		r.Storage, r.storageChanges = Storage(d.Byte()), d.Uvarint()
 	}
 	if d.Len() > 0 {
 		flags := d.Byte()
@@ -347,7 +339,7 @@ func (d *decoder) record() (r Record) {
 		r.MinOffset, r.MinLogEpoch = d.Uvarint(), d.Uvarint()
 	}
 	if d.Len() > 0 {
-		r.HostLabel, r.HostLabelChanges = d.name(), d.Uvarint()
+		r.HostLabel, r.hostLabelChanges = d.name(), d.Uvarint()
 	}
 	return r
 }

@@ -16,7 +16,7 @@ func exampleState() *State {
 			{ID: digitID("a"), Version: 12345, Epoch: 9, Slots: ranges("0-5460,6000"), Shard: digitID("1"),
 				IP: "10.0.0.1", Hostname: "a.example", Zone: "eu-1a", MaxFormat: 2, Port: 6379, BusPort: 16379, Suspects: []slotmap.NodeID{digitID("b")},
 				Primary: digitID("b"), Offset: 77, Group: digitID("c"), Generation: 3, Granted: true, ClaimsFrozen: true,
-				Storage: StorageCorrupt, StorageChanges: 300, HostLabel: "worker-1", HostLabelChanges: 1},
+				Storage: StorageCorrupt, storageChanges: 300, HostLabel: "worker-1", hostLabelChanges: 1},
 			{ID: digitID("b"), Slots: []slotmap.Range{}, IP: "fd00::1", Port: 1, BusPort: 65535},
 		},
 	}

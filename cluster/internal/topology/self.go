@@ -34,7 +34,7 @@ func Restore(was *Saved, p Process, set Settings, now int64) (t *Table, last Rec
 		last.Shard = slotmap.NewNodeID()
 	}
 	self := last
-	self.Nonce, self.Ballots, self.MaxFormat = p.Nonce, true, engine.MaxFormat
+	self.Nonce, self.MaxFormat = p.Nonce, engine.MaxFormat
 	// Versions start from the clock. If the clock went backward, acceptOwn corrects the version.
 	self.Version = uint64(now)
 	t = New(self, set, now)
@@ -87,7 +87,6 @@ func (t *Table) Configure(set Settings, l Listeners) {
 	}
 	me.Zone, me.HostLabel = validName(set.Zone), validName(set.HostLabel)
 	if me.HostLabel != before.HostLabel {
-		me.HostLabelChanges++
 		t.touch()
 	}
 	if me.IP != before.IP || me.Hostname != before.Hostname || me.Port != before.Port || me.BusPort != before.BusPort ||

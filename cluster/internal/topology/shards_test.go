@@ -14,11 +14,11 @@ import (
 // responsive.
 func covered(t *testing.T) *Table {
 	t.Helper()
-	tab := New(Record{ID: digitID("a"), Epoch: 1, Shard: digitID("1"), Slots: ranges("0-8191"), Ballots: true}, Settings{NodeTimeout: short}, 0)
+	tab := New(Record{ID: digitID("a"), Epoch: 1, Shard: digitID("1"), Slots: ranges("0-8191")}, Settings{NodeTimeout: short}, 0)
 	tab.grouped = true
 	for _, r := range []Record{
-		{ID: digitID("b"), Epoch: 2, Shard: digitID("2"), Slots: ranges("8192-16383"), Version: 1, BusPort: 1, ClaimsFrozen: true, Ballots: true},
-		{ID: digitID("c"), Shard: digitID("2"), Primary: digitID("b"), Version: 1, BusPort: 1, ClaimsFrozen: true, Ballots: true},
+		{ID: digitID("b"), Epoch: 2, Shard: digitID("2"), Slots: ranges("8192-16383"), Version: 1, BusPort: 1, ClaimsFrozen: true},
+		{ID: digitID("c"), Shard: digitID("2"), Primary: digitID("b"), Version: 1, BusPort: 1, ClaimsFrozen: true},
 	} {
 		if !tab.accept(&r, 0) {
 			t.Fatal("record was not accepted")

@@ -40,17 +40,6 @@ func (t *Table) SetStorage(s Storage) bool {
 		return false
 	}
 	me.Storage = s
-	me.StorageChanges++
 	t.touch()
-	return true
-}
-
-// mergeStorage adopts the health in another record of the same process if it is more recent, and
-// reports whether it was.
-func (r *Record) mergeStorage(other *Record) bool {
-	if r.Nonce != other.Nonce || r.StorageChanges >= other.StorageChanges {
-		return false
-	}
-	r.Storage, r.StorageChanges = other.Storage, other.StorageChanges
 	return true
 }

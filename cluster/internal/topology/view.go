@@ -60,6 +60,7 @@ type Node struct {
 	Storage Storage
 
 	endpoint, secureEndpoint string
+	oldRelease               bool
 }
 
 // Endpoint returns the "host:port" that clients are redirected to, as in MOVED.
