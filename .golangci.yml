@@ -40,7 +40,7 @@ linters:
     forbidigo:
       forbid:
         - pattern: ^synctest\.Test$
-          msg: use bubble.Test, which is safe under the race detector
+          msg: use bubble.Test, so that a failure is not retried
     gocritic:
       disabled-checks:
         - appendAssign # appending to a scratch buffer under another name is intended

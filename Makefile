@@ -205,7 +205,7 @@ RACE_PACKAGES = ./server ./engine ./replication ./cluster ./tools/bubble \
 	$(addprefix ./server/,command config node wire) \
 	$(addprefix ./server/internal/,budget clients heal keymigrate pubsub pubsub/relay searchnet)
 
-# The simulations take longest, because they use one processor under the detector.
+# The simulations take longest.
 race-all: TEST_FLAGS += -timeout=3h
 race-all: RACE_SELECTION =
 race-all: RACE_PACKAGES = $(filter-out ./cmd/cairn,$(call tested,./cmd/... ./server/... ./engine/... ./replication/... ./cluster/... ./internal/... ./tools/bubble))

@@ -276,7 +276,10 @@ func TestRestrictedSuitesWithHelloRetry(t *testing.T) {
 			a := testnode.NewAuthority(t)
 			srv := startTLS(t, s, a, "--tls-auth-clients", "no", "--tls-ciphersuites", "TLS_AES_256_GCM_SHA384")
 			srv.tls.config().CurvePreferences = []tls.CurveID{tls.CurveP384}
-			conn, err := tls.Dial("tcp", srv.addr, clientTLSConfig(t, a, ""))
+			client := clientTLSConfig(t, a, "")
+			// With an explicit list, crypto/tls sends a key share only for the group that it prefers.
+			client.CurvePreferences = []tls.CurveID{tls.X25519MLKEM768, tls.CurveP384}
+			conn, err := tls.Dial("tcp", srv.addr, client)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -25,9 +25,12 @@ jobs:
           fetch-depth: 0 # the upgrade tests build earlier releases
       - uses: actions/setup-go@v6
         with:
-          go-version: "1.26"
+          go-version: "1.27"
           check-latest: true
           cache: false # root has its own build cache
+      - uses: actions/setup-node@v5
+        with:
+          node-version: "26"
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none

@@ -23,6 +23,6 @@ jobs:
           fetch-depth: 0 # the upgrade tests build earlier releases
       - uses: actions/setup-go@v6
         with:
-          go-version: "1.26"
+          go-version: "1.27"
           check-latest: true
       - run: make --keep-going test test-integration

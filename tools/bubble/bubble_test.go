@@ -1,7 +1,6 @@
 package bubble
 
 import (
-	"runtime"
 	"sync"
 	"testing"
 	"time"
@@ -9,7 +8,6 @@ import (
 
 // With synctest.Test and -race, this test crashes the process.
 func TestTimersFireOnManyGoroutines(t *testing.T) {
-	procs := runtime.GOMAXPROCS(0)
 	Test(t, func(*testing.T) {
 		var wg sync.WaitGroup
 		for range 20 {
@@ -21,7 +19,4 @@ func TestTimersFireOnManyGoroutines(t *testing.T) {
 		}
 		wg.Wait()
 	})
-	if got := runtime.GOMAXPROCS(0); got != procs {
-		t.Errorf("GOMAXPROCS is %d after the bubble, want %d", got, procs)
-	}
 }

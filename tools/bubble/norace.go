@@ -2,7 +2,5 @@
 
 package bubble
 
-const raceDetector = false
-
 // Slowdown scales limits on the real time of a bubble. It is larger under the race detector.
 const Slowdown = 1

@@ -2,8 +2,5 @@
 
 package bubble
 
-const raceDetector = true
-
-// Slowdown scales limits on the real time of a bubble. The detector slows computation down, and
-// all bubbles share one processor.
+// Slowdown scales limits on the real time of a bubble. The detector slows computation down.
 const Slowdown = 5
