@@ -93,8 +93,7 @@ type Options struct {
 	FreeSpaceReserve uint64
 	// Packing holds the size limits for packed collections. See Store.SetPacking.
 	Packing Packing
-	// SyncPolicy is the appendfsync policy. The zero value is always, the safest; DefaultOptions
-	// selects everysec. See Store.SetSyncPolicy.
+	// SyncPolicy is the appendfsync policy. The default is always. See Store.SetSyncPolicy.
 	SyncPolicy wal.Policy
 	// Databases is the number of logical databases, 1 to 128.
 	Databases int
@@ -164,7 +163,7 @@ func DefaultOptions() Options {
 		LogSegmentBytes:  64 << 20,
 		FreeSpaceReserve: 256 << 20,
 		Packing:          DefaultPacking(),
-		SyncPolicy:       wal.EverySec,
+		SyncPolicy:       wal.Always,
 		Databases:        16,
 		Logger:           slog.New(slog.DiscardHandler),
 		Now:              time.Now,

@@ -14,32 +14,27 @@ func (l *loop) commitAndReply() {
 		return
 	}
 	l.x.commitGroup()
-	err := l.flushLog()
-	parkUntil := uint64(0)
+	// Flushing the log can include a sync, which must not delay the replies that do not need it.
+	unstable, parkUntil := 0, uint64(0)
 	for i := 0; i < len(l.dirty); i++ {
-		c := l.dirty[i]
-		c.dirty = false
-		switch {
-		case c.removed:
-		case c.v == ended && c.killed.Load():
-			l.close(c)
-		case err != nil && c.barrier > l.x.stable:
-			c.fail(l.x.node, &c.unstable, uncertainWriteReply(err))
-			c.barrier = 0
-			l.proceed(c)
-		case c.v == wouldBlock:
-			l.handOver(c)
-		case l.x.awaits(c):
-			c.phase = waiting
-			c.parkedAt = l.now
-			l.parked = append(l.parked, c)
-			parkUntil = max(parkUntil, c.barrier)
-		default:
-			l.proceed(c)
+		if c := l.dirty[i]; c.barrier > l.x.stable {
+			l.dirty[unstable] = c
+			unstable++
+		} else {
+			parkUntil = max(parkUntil, l.replyOrPark(c, nil))
 		}
 	}
-	clear(l.dirty)
-	l.dirty = l.dirty[:0]
+	clear(l.dirty[unstable:])
+	l.dirty = l.dirty[:unstable]
+	if unstable > 0 {
+		var err error
+		l.x.stable, err = l.x.store.FlushLog()
+		for i := 0; i < len(l.dirty); i++ {
+			parkUntil = max(parkUntil, l.replyOrPark(l.dirty[i], err))
+		}
+		clear(l.dirty)
+		l.dirty = l.dirty[:0]
+	}
 	if parkUntil > l.x.stable {
 		l.x.store.OnStable(parkUntil, l.onStable)
 	}
@@ -48,16 +43,29 @@ func (l *loop) commitAndReply() {
 	}
 }
 
-// flushLog writes the log to the operating system if a reply depends on it.
-func (l *loop) flushLog() error {
-	for _, c := range l.dirty {
-		if c.barrier > l.x.stable {
-			stable, err := l.x.store.FlushLog()
-			l.x.stable = stable
-			return err
-		}
+// replyOrPark acts on a connection whose requests have committed. flushErr is the result of
+// flushing the log. It returns the offset that the connection waits for if it was parked, else 0.
+func (l *loop) replyOrPark(c *conn, flushErr error) (parkedUntil uint64) {
+	c.dirty = false
+	switch {
+	case c.removed:
+	case c.v == ended && c.killed.Load():
+		l.close(c)
+	case flushErr != nil && c.barrier > l.x.stable:
+		c.fail(l.x.node, &c.unstable, uncertainWriteReply(flushErr))
+		c.barrier = 0
+		l.proceed(c)
+	case c.v == wouldBlock:
+		l.handOver(c)
+	case l.x.awaits(c):
+		c.phase = waiting
+		c.parkedAt = l.now
+		l.parked = append(l.parked, c)
+		return c.barrier
+	default:
+		l.proceed(c)
 	}
-	return nil
+	return 0
 }
 
 // onStable is called from the log's goroutines.

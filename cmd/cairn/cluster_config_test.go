@@ -42,12 +42,12 @@ func TestClusterConfig(t *testing.T) {
 	expectOutput(t, exitUsage, set+"appendfsync no", "pass --yes")
 	expectOutput(t, exitFailure, set+"appendfsync no compression best -y", "nothing was changed", "all nodes: compression: ")
 	expectOutput(t, exitFailure, set+"enable-debug-command local -y", "protected")
-	expectOutput(t, exitOK, set+"appendfsync no --dry-run", "Set appendfsync to no (now everysec)")
+	expectOutput(t, exitOK, set+"appendfsync no --dry-run", "Set appendfsync to no (now always)")
 	expectOutput(t, exitOK, set+"maxmemory-policy allkeys-lru --dry-run", "no effect without maxdisk")
 	if plan := expectOutput(t, exitOK, set+"maxmemory-policy allkeys-lru maxdisk 1gb --dry-run", "Set maxdisk"); strings.Contains(plan, "Warning") {
 		t.Errorf("unexpected warning: %s", plan)
 	}
-	expectOutput(t, exitOK, get+"appendfsync", "appendfsync  everysec\n")
+	expectOutput(t, exitOK, get+"appendfsync", "appendfsync  always\n")
 
 	expectOutput(t, exitOK, "cluster config "+port+" set slowlog-log-slower-than -1 -y", "no restart is needed")
 	expectOutput(t, exitOK, set+"timeout 600 -y", "the command line of", "overrides the saved value")

@@ -181,7 +181,7 @@ var engineDirectives = []*Directive{
 }
 
 var persistence = []*Directive{
-	choice("appendfsync", "everysec", "everysec always no", Hot).
+	choice("appendfsync", "always", "everysec always no", Hot).
 		doc(topicStorage, "When the write-ahead log is synced to disk"),
 	// The log is always enabled, and the default reflects that.
 	boolean("appendonly", "yes", Hot|Ignored),

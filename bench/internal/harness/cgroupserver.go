@@ -22,8 +22,10 @@ type CgroupServer struct {
 	Flush   string // the command that writes all data to them
 }
 
-// CairnInCgroup describes a build of Cairn with the given directives.
+// CairnInCgroup describes a build of Cairn with the given directives, and the durability of
+// KvrocksInCgroup.
 func CairnInCgroup(name, binary string, args []string) CgroupServer {
+	args = append([]string{"--appendfsync", defaultFsync}, args...)
 	return CgroupServer{Name: name, Options: testnode.CairnOptions(binary, "", args...), Store: StoreDir, Flush: "SAVE"}
 }
 

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/cairndb/cairn/tools/testnode"
@@ -51,9 +52,15 @@ type Options struct {
 	OnSample func(row, server string, s Sample) // set by the report; see Record
 }
 
+// CairnOptions describes a node with the benchmark's appendfsync policy, the given directives and
+// those of the command line.
+func (o Options) CairnOptions(binary, dir string, args ...string) testnode.Options {
+	return testnode.CairnOptions(binary, dir, slices.Concat([]string{"--appendfsync", o.Fsync()}, args, o.Args)...)
+}
+
 // NewCairn prepares a node with its data in a subdirectory of o.Dir.
 func (o Options) NewCairn(binary, dir string, args ...string) (*testnode.Node, error) {
-	opts := testnode.CairnOptions(binary, filepath.Join(o.Dir, dir), append(args, o.Args...)...)
+	opts := o.CairnOptions(binary, filepath.Join(o.Dir, dir), args...)
 	opts.ReadyTimeout = 2 * time.Minute
 	return testnode.New(opts)
 }
@@ -66,8 +73,11 @@ func (o Options) Fsync() string {
 	if o.Always {
 		return "always"
 	}
-	return "everysec"
+	return defaultFsync
 }
+
+// defaultFsync is the closest match for Kvrocks, which by default does not sync before it replies.
+const defaultFsync = "everysec"
 
 // RequestsOf returns the number of requests for one run of a workload, scaled so that all runs take
 // a similar time.

@@ -75,7 +75,11 @@ func (r Rival) Options(dir, fsync string, args []string) testnode.Options {
 		return testnode.CairnOptions(r.Program, dir, append([]string{"--appendfsync", fsync}, args...)...)
 	}
 	if strings.HasPrefix(r.Name, "Kvrocks") {
-		return testnode.Options{Command: []string{r.Program}, Dir: dir}
+		o := testnode.Options{Command: []string{r.Program}, Dir: dir}
+		if fsync == "always" {
+			o.Args = []string{"--rocksdb.write_options.sync", "yes"}
+		}
+		return o
 	}
 	return testnode.RedisOptions(r.Program, dir, "--appendfsync", fsync)
 }

@@ -25,7 +25,7 @@ const twemproxyConfig = `bench:
 
 func (s *proxySide) startNodes(o harness.Options, binary, dirPrefix string, args ...string) error {
 	for i := range proxyShards {
-		n, err := o.NewCairn(binary, fmt.Sprint(dirPrefix, i), append(args, "--appendfsync", o.Fsync())...)
+		n, err := o.NewCairn(binary, fmt.Sprint(dirPrefix, i), args...)
 		if err != nil {
 			return err
 		}

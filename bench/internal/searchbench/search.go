@@ -115,7 +115,7 @@ func (t test) measure(ctx context.Context, b *bench) error {
 
 // startCairn starts a node in a subdirectory.
 func (b *bench) startCairn(dir string, args ...string) (*testnode.Node, error) {
-	return b.start(b.NewCairn(b.binary, dir, append([]string{"--appendfsync", b.Fsync()}, args...)...))
+	return b.start(b.NewCairn(b.binary, dir, args...))
 }
 
 // startRival returns nil without -against.

@@ -130,7 +130,7 @@ func (b *backupBench) row(name, value, threshold string) {
 
 // arguments returns the node's arguments. An empty url disables backups.
 func (b *backupBench) arguments(url string, more ...string) []string {
-	args := []string{"--appendfsync", "everysec", "--block-cache-size", b.o.BlockCache}
+	args := []string{"--appendfsync", b.o.Fsync(), "--block-cache-size", b.o.BlockCache}
 	if url != "" {
 		args = append(args, "--backup-url", url, "--backup-recipients", b.recipient)
 	}

@@ -177,7 +177,7 @@ func writeSpeed(ctx context.Context, dir string, size int64) (rate float64, err 
 
 // startTwo starts two cairn nodes for use as a primary and its replica.
 func startTwo(o harness.Options, binary string, args ...string) (nodes []*testnode.Node, err error) {
-	args = append([]string{"--appendfsync", "everysec", "--block-cache-size", o.BlockCache}, args...)
+	args = append([]string{"--block-cache-size", o.BlockCache}, args...)
 	for _, name := range []string{"primary", "replica"} {
 		n, err := o.NewCairn(binary, name, args...)
 		if err != nil {

@@ -31,7 +31,7 @@ const (
 // load. It also migrates them with redis-cli, between nodes of Cairn and of its rival.
 func Migrate(ctx context.Context, o harness.Options, binary string) error {
 	nodes, err := harness.StartPair(o, func(dir string) testnode.Options {
-		return testnode.CairnOptions(binary, dir, append([]string{"--cluster-enabled", "yes"}, o.Args...)...)
+		return o.CairnOptions(binary, dir, "--cluster-enabled", "yes")
 	}, "cairn")
 	defer harness.Kill(nodes)
 	if err != nil {
