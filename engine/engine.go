@@ -103,6 +103,9 @@ var (
 	ErrDataDir = datadir.ErrInvalid
 	// ErrLocked indicates that another process has the data directory open.
 	ErrLocked = datadir.ErrLocked
+	// ErrStoreMissing indicates that the data directory has lost both its store and its log, for
+	// example because their volume is not mounted.
+	ErrStoreMissing = datadir.ErrStoreMissing
 
 	errSlots     = errors.New("engine: bug: the keys are in two slots")
 	errNotLocked = errors.New("engine: the key is not locked for writing: pass it to Store.Update, or lock its slot with Txn.Lock")

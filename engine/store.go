@@ -186,6 +186,12 @@ func (s *Store) open() (err error) {
 	if s.lock, err = openDataDir(s.dir, &s.o); err != nil {
 		return err
 	}
+	// A follower's empty store is never served: its primary replaces the data.
+	if !s.o.Follow && !s.dir.HasResync() {
+		if err := s.dir.CheckStore(); err != nil {
+			return err
+		}
+	}
 	s.log, err = s.dropper.openLog(wal.Options{
 		FS:          s.o.FS,
 		SegmentSize: s.o.LogSegmentBytes,
@@ -217,6 +223,9 @@ func (s *Store) open() (err error) {
 	s.lostCounters = s.counters.LossesLocked() > 0
 	if s.o.ReadOnly {
 		return nil
+	}
+	if err := s.dir.MarkStoreCreated(); err != nil {
+		return err
 	}
 	s.recovery.LogRepaired = s.dir.LogRepaired()
 	s.logRepaired.Store(s.recovery.LogRepaired)

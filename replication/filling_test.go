@@ -55,6 +55,19 @@ func TestLinkIsUpOnlyWhenCaughtUp(t *testing.T) {
 	converge(t, a, b)
 }
 
+// TestEmptyReplicaIsFilling starts a replica without data, which must not pass for a copy of an
+// empty primary before it has reached that primary.
+func TestEmptyReplicaIsFilling(t *testing.T) {
+	t.Parallel()
+	a := newNode(t, "a")
+	b := newNode(t, "b", func(n *node) { n.o.Follow = true })
+	if !b.m.Filling() {
+		t.Error("the replica serves an empty store")
+	}
+	b.follow(a)
+	poll.Until(t, "b serves the data of a", func() bool { return !b.m.Filling() })
+}
+
 // TestOwnDataIsDiscarded makes a node with its own history a replica. After discarding that
 // history, it does not serve its empty store.
 func TestOwnDataIsDiscarded(t *testing.T) {

@@ -170,7 +170,7 @@ func NewManager(store *engine.Store, o Options, s Settings) *Manager {
 	m.deltaVetoes = map[string]time.Time{}
 	m.beginPrimaryTerm()
 	m.SetSettings(s)
-	m.filling.Store(store.Resyncing() != nil)
+	m.filling.Store(store.Resyncing() != nil || store.Following() && store.End() == 0)
 	m.discardUnusedResync()
 	if !store.Following() {
 		m.forgetSource()
@@ -213,7 +213,7 @@ func (m *Manager) GoodReplicas(maxLag time.Duration) (n int) {
 	return n
 }
 
-// Filling reports whether this replica is receiving its initial data. Until it finishes, its data
+// Filling reports whether this replica lacks some of its initial data. Until it has all, its data
 // does not match any state of the primary that a client could have seen.
 func (m *Manager) Filling() bool { return m.filling.Load() }
 

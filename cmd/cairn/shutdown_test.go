@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"net"
 	"os"
 	"os/exec"
@@ -113,20 +114,19 @@ func TestShutdownTimeout(t *testing.T) {
 }
 
 // TestDataDirContents checks that a data directory with unrelated files is rejected, that common
-// operator files are accepted, and that Redis's files cause a warning.
+// operator files are accepted, and that Redis's files are rejected unless there is a store.
 func TestDataDirContents(t *testing.T) {
 	testnode.Parallel(t)
 	for name, c := range map[string]struct {
 		files   []string
 		refused string
-		warned  string
 	}{
-		"usual":     {[]string{"redis.conf", "nodes.conf", "node.log", "node.log.1.gz", "redis.pid", "lost+found/", ".keep"}, "", ""},
-		"dump":      {[]string{"dump.rdb"}, "", "dump.rdb"},
-		"probe":     {[]string{"disk-probe"}, "", ""},
-		"documents": {[]string{"thesis.txt", "redis.conf", "a", "b", "c"}, "(a, b, c, …): choose an empty or new directory with --dir", ""},
-		"redis":     {[]string{"appendonlydir/", "dump.rdb"}, "appendonlydir", ""},
-		"lost":      {[]string{"log/", "store/"}, "no CAIRN file", ""},
+		"usual":     {[]string{"redis.conf", "nodes.conf", "node.log", "node.log.1.gz", "redis.pid", "lost+found/", ".keep"}, ""},
+		"dump":      {[]string{"dump.rdb"}, "`cairn load --dir NEW-DIRECTORY "},
+		"probe":     {[]string{"disk-probe"}, ""},
+		"documents": {[]string{"thesis.txt", "redis.conf", "a", "b", "c"}, "(a, b, c, …): choose an empty or new directory with --dir"},
+		"redis":     {[]string{"a.rdb", "appendonlydir/", "dump.rdb"}, "data/appendonlydir`"},
+		"lost":      {[]string{"log/", "store/"}, "no CAIRN file"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			testnode.Parallel(t)
@@ -145,8 +145,7 @@ func TestDataDirContents(t *testing.T) {
 			if err := n.Start(); err != nil {
 				t.Fatal(err)
 			}
-			log := n.Log()
-			if strings.Contains(log, "are not loaded; see docs/guides/migration.md") != (c.warned != "") || !strings.Contains(log, c.warned) {
+			if log := n.Log(); strings.Contains(log, "are not loaded") {
 				t.Errorf("log:\n%s", log)
 			}
 			populate(t, n.Dir, []string{"appendonlydir/", "stray"}) // an existing data directory may hold anything
@@ -157,6 +156,37 @@ func TestDataDirContents(t *testing.T) {
 				t.Errorf("log:\n%s", log)
 			}
 		})
+	}
+}
+
+// TestMissingStore checks that a node whose volume is not mounted does not start, and that it
+// has its data once the volume is back.
+func TestMissingStore(t *testing.T) {
+	testnode.Parallel(t)
+	n, away := testnode.StartCairn(t), t.TempDir()
+	do(t, n.Port, "SET", "k", "v")
+	move := func(from, to string) {
+		t.Helper()
+		for _, name := range []string{"store", "log"} {
+			if err := errors.Join(os.RemoveAll(filepath.Join(to, name)), os.Rename(filepath.Join(from, name), filepath.Join(to, name))); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	if err := n.Stop(time.Minute); err != nil {
+		t.Fatal(err)
+	}
+	move(n.Dir, away)
+	populate(t, n.Dir, []string{"store/", "store/lost+found/", "log/"})
+	for range 2 { // a failed start must not create a store
+		mentions(t, cairn(t, exitFailure, "server", "--port", "0", "--dir", n.Dir), "the store is missing", "mount their volume")
+	}
+	move(away, n.Dir)
+	if err := n.Start(); err != nil {
+		t.Fatal(err)
+	}
+	if got := do(t, n.Port, "GET", "k").Text; got != "v" {
+		t.Errorf("got %q, want v", got)
 	}
 }
 

@@ -185,7 +185,7 @@ var ranks = map[string]int{
 	"cmd/cairn/internal/cli/replyfmt":           112,
 	"cmd/cairn/internal/cli/guide":              111,
 	"cmd/cairn/internal/cli/human":              111,
-	"cmd/cairn/internal/cli/shell":              111,
+	"cmd/cairn/internal/cli/shell":              110,
 	"cmd/cairn/internal/cli/timespec":           111,
 
 	"cmd/cairn/internal/node/sim":   120, // used only by tests

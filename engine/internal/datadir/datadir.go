@@ -2,6 +2,7 @@
 // in it. The layout is:
 //
 //	CAIRN         one line with the format version; written first
+//	CAIRN.first   exists until the first store has been created; see missing.go
 //	LOCK          locked while a process has the directory open
 //	ballast       reserves space for Pebble's MANIFEST when the disk is full; optional
 //	disk-probe    exists briefly while the disk is being tested
@@ -95,6 +96,9 @@ func (d Dir) Open(finishRepair func() error) (lock io.Closer, err error) {
 		return nil, err
 	}
 	err = d.cleanUp(finishRepair)
+	if err == nil && !d.has(VersionFile) {
+		err = d.markFirstStart()
+	}
 	if err == nil && !current {
 		err = d.WriteVersion(1)
 	}

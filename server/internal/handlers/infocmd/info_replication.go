@@ -72,7 +72,11 @@ func infoLink(n *node.Node, w *infoWriter, st *replication.Status) {
 	if !l.Up {
 		w.field("master_link_down_since_seconds", int64(l.Down/time.Second))
 	}
-	w.field("slave_priority", n.Config.ReplicaPriority())
+	priority := n.Config.ReplicaPriority()
+	if n.Cluster == nil && n.Replication.Filling() {
+		priority = 0 // Sentinel must not promote an incomplete copy
+	}
+	w.field("slave_priority", priority)
 	w.flag("slave_read_only", true)
 	w.flag("replica_announced", n.Config.ReplicaAnnounced())
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/shell"
 	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/replication/backup"
 	"github.com/cairndb/cairn/server/config"
@@ -25,11 +26,11 @@ var ownNames = []string{"CAIRN*", "LOCK", "LOG-REPAIRED*", "REPLICA-OF*", "REPLI
 // the node's first start.
 var harmless = []string{".*", "lost+found", "*.conf", "*.conf.*", "*.log*", "*.pid", "*.sock", "*.acl", "*.pem", "*.crt", "*.key", "core", "core.*"}
 
-// redisData matches Redis's RDB and append-only files.
-var redisData = []string{"*.rdb", "*.aof", "appendonlydir"}
+// redisData matches Redis's append-only and RDB files, in the order in which Redis prefers them.
+var redisData = []string{"appendonlydir", "*.aof", "*.rdb"}
 
 // Inspect rejects a data directory that holds an incomplete restore, and a new one that contains
-// unrelated files. It logs a warning if the directory contains Redis's data files.
+// Redis's data or unrelated files. Beside a store, Redis's files cause only a warning.
 func Inspect(fs vfs.FS, conf *config.Config, log *slog.Logger) error {
 	dir := conf.Dir()
 	if err := backup.CheckRestored(fs, dir); err != nil {
@@ -51,6 +52,11 @@ func Inspect(fs vfs.FS, conf *config.Config, log *slog.Logger) error {
 			unrelated = append(unrelated, name)
 		}
 	}
+	if !known && len(unread) > 0 {
+		load := shell.Command([]string{"cairn", "load", "--dir", "NEW-DIRECTORY", filepath.Join(dir, mostCurrent(unread))})
+		return fmt.Errorf("data directory %s holds Redis's data (%s), which a node does not read: convert it with `%s`, and start the node with that directory",
+			dir, firstFew(unread), load)
+	}
 	if !known && len(unrelated) > 0 {
 		return fmt.Errorf("data directory %s contains unrelated files (%s): choose an empty or new directory with --dir", dir, firstFew(unrelated))
 	}
@@ -59,6 +65,16 @@ func Inspect(fs vfs.FS, conf *config.Config, log *slog.Logger) error {
 			"dir", dir, "files", firstFew(unread))
 	}
 	return nil
+}
+
+// mostCurrent returns the file that Redis would load: it prefers an append-only file to a snapshot.
+func mostCurrent(names []string) string {
+	for _, pattern := range redisData {
+		if i := slices.IndexFunc(names, func(name string) bool { return matches([]string{pattern}, name) }); i >= 0 {
+			return names[i]
+		}
+	}
+	return ""
 }
 
 // IsFresh reports whether dir contains no store yet.
