@@ -3,8 +3,8 @@ package cluster
 import (
 	"context"
 	"errors"
-	"log/slog"
-	"sync/atomic"
+	"fmt"
+	"strings"
 	"time"
 
 	"github.com/cairndb/cairn/cluster/internal/topology"
@@ -66,48 +66,62 @@ func soleOwnerRole(t *topology.Table, serving bool) backup.Role {
 // log before it joins another shard, which replaces that log.
 func (c *Cluster) AttachBackup(m *backup.Manager) {
 	c.firstBackup.backup.Store(m)
-	c.membership.finalArchive.backup.Store(m)
+	c.storage.backup.Store(m)
 }
 
 // handoverArchiveTimeout limits how long the backup storage delays the recovery from a disk fault.
 const handoverArchiveTimeout = time.Second
 
 // archiveBeforeHandover tries to archive the log up to its end. The successor may just have been
-// repaired, and then lacks the log before its full sync.
+// repaired in place, and then lacks the earlier log.
 func (c *Cluster) archiveBeforeHandover(ctx context.Context) {
-	if m := c.membership.finalArchive.backup.Load(); m != nil {
+	if m := c.storage.backup.Load(); m != nil {
 		ctx, cancel := context.WithTimeout(ctx, handoverArchiveTimeout)
 		defer cancel()
 		_ = m.Flush(ctx) // if the successor lacks any log, it reports a hole
 	}
 }
 
-// finalArchiveTimeout limits how long unreachable backup storage keeps a drained shard in existence.
-const finalArchiveTimeout = 30 * time.Second
+// finalArchiveWait is how long one check waits for the upload that it has started.
+const finalArchiveWait = time.Second
 
-// finalArchive tracks the last log upload of a drained shard.
-type finalArchive struct {
-	backup atomic.Pointer[backup.Manager]
-	since  atomic.Pointer[time.Time] // when the shard was first found to be empty
+// ErrUnarchived rejects a command that would discard log that a restore needs. The tools recognize
+// its text.
+var ErrUnarchived = errors.New("has log that the backup lacks")
+
+// whyUnarchived returns "" unless this node is a primary, and a restore needs log that it has not
+// archived yet. The log of a replica is also on its primary.
+func (r *storageReporter) whyUnarchived(ctx context.Context) string {
+	m := r.backup.Load()
+	if m == nil || r.table.View().Self().Primary != "" {
+		return ""
+	}
+	ctx, cancel := context.WithTimeoutCause(ctx, finalArchiveWait, errors.New("the upload is not complete"))
+	defer cancel()
+	if err := m.AwaitFinal(ctx); err != nil {
+		return err.Error()
+	}
+	return ""
 }
 
-func (f *finalArchive) reset() { f.since.Store(nil) }
+// unarchivedError returns ErrUnarchived with its remedy, or nil if why is empty.
+func unarchivedError(node, why string) error {
+	if why == "" {
+		return nil
+	}
+	return fmt.Errorf("%s %w (%s). Try again when the backup storage is reachable. To accept a gap in the backup, "+
+		"run cairn cluster remove --force, or CLUSTER RESET HARD on that node", node, ErrUnarchived, strings.ReplaceAll(why, "\n", "; "))
+}
 
-// done reports whether the log may be discarded. The shard must have no slots and no keys.
-func (f *finalArchive) done(log *slog.Logger) bool {
-	m, since, now := f.backup.Load(), f.since.Load(), time.Now()
-	if since == nil {
-		since = &now
-		f.since.Store(since)
+// confirmArchived returns an error if forgetting a running primary would end its archive early.
+func (m *membership) confirmArchived(ctx context.Context, id slotmap.NodeID) error {
+	v := m.table.View()
+	n := v.Node(id)
+	// The Raft group keeps the shard of a primary with slots, which continues to archive.
+	if m.storage.backup.Load() == nil || n == nil || n.Myself || n.Fail || n.Primary != "" || len(n.Slots) > 0 {
+		return nil
 	}
-	switch {
-	case m == nil || m.ArchivedThrough(*since):
-	case now.Sub(*since) < finalArchiveTimeout:
-		return false
-	default:
-		log.Warn("cluster: failed to archive the end of the drained shard's log; point-in-time recovery will have a gap")
-	}
-	return true
+	return unarchivedError("node "+string(id), storageQuery{Archive: true}.ask(ctx, m.storage.calls.Call, id).Unarchived)
 }
 
 // PrimaryTerm identifies the grant under which a node is primary. If a node has the same

@@ -11,8 +11,6 @@ import (
 )
 
 const (
-	// firstBackupTimeout limits how long unreachable backup storage keeps a new shard empty.
-	firstBackupTimeout = 20 * time.Second
 	// firstBackupAttempt is shorter than the time for which a source waits for its target.
 	firstBackupAttempt = 5 * time.Second
 	// firstBackupGrace lets an attempt that has timed out report the storage's error.
@@ -24,12 +22,11 @@ const (
 type firstBackup struct {
 	env
 	backup atomic.Pointer[backup.Manager]
-	since  atomic.Pointer[time.Time] // when the attempts began to fail
 }
 
 // await returns an error, after firstBackupAttempt, if the import has to wait longer.
 func (f *firstBackup) await() error {
-	m, began := f.backup.Load(), time.Now()
+	m := f.backup.Load()
 	if m == nil || !f.leadsEmptyShard() {
 		return nil
 	}
@@ -44,16 +41,11 @@ func (f *firstBackup) await() error {
 		err = context.DeadlineExceeded
 	}
 	if err == nil {
-		f.since.Store(nil)
 		return nil
 	}
 	<-ctx.Done()
-	f.since.CompareAndSwap(nil, &began)
-	if since := f.since.Load(); since == nil || time.Since(*since) < firstBackupTimeout {
-		return fmt.Errorf("%w: the new shard is not backed up yet: %w", migrate.ErrUnavailable, err)
-	}
-	f.log.Warn("cluster: failed to back up the new shard; point-in-time recovery will have a gap", "err", err)
-	return nil
+	return fmt.Errorf("%w: the new shard takes no slots until it is backed up: %w. To add it without a backup, restart it without backup-url",
+		migrate.ErrUnavailable, err)
 }
 
 func (f *firstBackup) leadsEmptyShard() bool {

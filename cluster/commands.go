@@ -85,9 +85,9 @@ func (c *Cluster) replicateUngrouped(id slotmap.NodeID) error {
 	return err
 }
 
-// MayDiscardData returns an error if this replica may have the only copy of its shard's data.
-// primary is the node that it is about to replicate, or empty if it is about to be reset. It
-// waits for an answer from the current primary.
+// MayDiscardData returns an error if this node may have the only copy of its shard's data, or of
+// log that the backup needs. primary is the node that it is about to replicate, or empty if it is
+// about to be reset. A replica waits for an answer from its current primary.
 func (c *Cluster) MayDiscardData(primary string) error {
 	_, err := c.membership.confirmErasure(c.tasks.WaitContext(), slotmap.NodeID(primary), policy.Departure)
 	return err
@@ -119,6 +119,9 @@ func (c *Cluster) Forget(node string) error {
 	// migrated keys, and reject the CLUSTER RESET that usually follows.
 	if !c.awaitDrop(func() bool { return shared.Locked(c.table, func(t *topology.Table) bool { return t.Draining(id) }) }) {
 		return topology.ErrDraining
+	}
+	if err := c.membership.confirmArchived(c.tasks.WaitContext(), id); err != nil {
+		return err
 	}
 	// A node that is forgotten only in memory would return with the next restart, and spread.
 	if err := c.table.Save(); err != nil {

@@ -24,7 +24,7 @@ import (
 func (m *membership) confirmErasure(ctx context.Context, to slotmap.NodeID, e policy.Erasure) (*epoch.Shard, error) {
 	rep, self := m.role.Replicator(), m.table.View().Self()
 	if rep == nil || self.Primary == "" {
-		return nil, nil
+		return nil, unarchivedError("this node", m.storage.whyUnarchived(ctx))
 	}
 	link := rep.Status().Link
 	ahead := link != nil && !link.Up && errors.Is(link.Err, replication.ErrPrimaryLostData)

@@ -23,8 +23,8 @@ type membership struct {
 	role    *role.Keeper
 	storage *storageReporter
 
-	finalArchive finalArchive
-	adoptAfter   atomic.Int64 // in the table's time
+	adoptAfter    atomic.Int64 // in the table's time
+	awaitsArchive atomic.Bool  // the last attempt to retire has found unarchived log
 }
 
 // adoptRetry is the delay after a migration that could not be confirmed.
@@ -42,8 +42,6 @@ func (m *membership) tick(t *topology.Table, now int64) {
 		m.group.inBackground(proposeTimeout, func(ctx context.Context) error { return m.adopt(ctx, self, a) })
 	} else if t.MayRetire() {
 		m.group.inBackground(proposeTimeout, m.retire)
-	} else {
-		m.finalArchive.reset()
 	}
 }
 
@@ -69,7 +67,7 @@ func (m *membership) adopt(ctx context.Context, self slotmap.NodeID, a *topology
 // retries it until it succeeds.
 func (m *membership) retire(ctx context.Context) error {
 	rep := m.role.Replicator()
-	if rep == nil || rep.HasKeys() || !m.finalArchive.done(m.log) || !shared.Locked(m.table, (*topology.Table).BeginRetiring) {
+	if rep == nil || rep.HasKeys() || !m.archivedForRetirement(ctx) || !shared.Locked(m.table, (*topology.Table).BeginRetiring) {
 		return nil
 	}
 	defer func() {
@@ -102,4 +100,14 @@ func (m *membership) retire(ctx context.Context) error {
 			return nil
 		}
 	}
+}
+
+// archivedForRetirement reports whether the archive has the log of this drained shard.
+func (m *membership) archivedForRetirement(ctx context.Context) bool {
+	why := m.storage.whyUnarchived(ctx)
+	if !m.awaitsArchive.Swap(why != "") && why != "" {
+		m.log.Warn("cluster: the drained shard's log is not archived yet; this node stays a primary until it is. "+
+			"To accept a gap in the backup, run cairn cluster remove --force", "err", why)
+	}
+	return why == ""
 }

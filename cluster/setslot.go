@@ -18,8 +18,11 @@ func (c *slotCommands) Migrate(slot uint16, to string) error {
 
 // Import marks a slot as IMPORTING from a node.
 func (c *slotCommands) Import(slot uint16, from string) error {
-	for c.firstBackup.await() != nil {
-		if err := c.tasks.WaitContext().Err(); err != nil {
+	const attempts = 4 // redis-cli does not retry
+	for i := 1; ; i++ {
+		if err := c.firstBackup.await(); err == nil {
+			break
+		} else if i == attempts || c.tasks.WaitContext().Err() != nil {
 			return err
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/cairndb/cairn/cluster/slotmap"
 	wal "github.com/cairndb/cairn/engine/log"
 	"github.com/cairndb/cairn/engine/wake"
+	"github.com/cairndb/cairn/replication/backup"
 )
 
 const (
@@ -67,6 +68,7 @@ type storageReporter struct {
 	changed   chan struct{}
 	check     atomic.Pointer[func(context.Context) (Storage, bool)]
 	copyState atomic.Pointer[func() (differs, repairing bool)]
+	backup    atomic.Pointer[backup.Manager]
 }
 
 // storageQuery is the request, in JSON, for a storageReport.
@@ -75,6 +77,9 @@ type storageQuery struct {
 	Offset uint64
 	// Sync asks the node to sync its log, because the sender is about to erase its own.
 	Sync bool `json:",omitempty"`
+	// Archive asks a primary to archive its log, because the sender is about to forget it. The
+	// report then has only Unarchived.
+	Archive bool `json:",omitempty"`
 }
 
 // storageReport is a node's state just after it has probed its disk.
@@ -89,6 +94,8 @@ type storageReport struct {
 	// Electable is set if the node would be a candidate after the sender's exit. Current is set if
 	// it has all acknowledged writes, or all that the sender is able to send.
 	Electable, Current bool
+	// Unarchived is the reason why the backup lacks log that only the node can archive.
+	Unarchived string `json:",omitempty"`
 	// Copy is nil if the storage is unwritable.
 	Copy *copyReport `json:",omitempty"`
 }
@@ -157,6 +164,9 @@ func (r *storageReporter) serve(from slotmap.NodeID, request []byte) ([]byte, er
 	}
 	ctx, cancel := context.WithTimeout(r.tasks.Context(), storageCheckTimeout)
 	defer cancel()
+	if q.Archive {
+		return json.Marshal(storageReport{Unarchived: r.whyUnarchived(ctx)})
+	}
 	report := storageReport{Storage: r.own(), NoFailover: r.table.View().Self().NoFailover, Voters: g.Table().Voters}
 	if check := r.check.Load(); check != nil {
 		report.Storage, report.NearlyFull = (*check)(ctx)

@@ -56,10 +56,43 @@ func (s *Store) CheckpointWithIndexes(ctx context.Context, floor Offset) (*Check
 	s.world.RLock()
 	x := s.hooks.indexer
 	s.world.RUnlock()
+	return s.checkpoint(ctx, x, s.intactFrom(floor))
+}
+
+// intactFrom raises an offset beyond any known corruption of the log.
+func (s *Store) intactFrom(off Offset) Offset {
 	if c := s.log.Corruption(); c != nil {
-		floor = max(floor, c.Offset+1)
+		return max(off, c.Offset+1)
 	}
-	return s.checkpoint(ctx, x, floor)
+	return off
+}
+
+// IncludeUnarchived extends the log range backwards over the records that are held for the backup,
+// but not before floor. It must precede ReleaseLog. For the server.
+func (c *Checkpoint) IncludeUnarchived(floor Offset) error {
+	s := c.s
+	for floor = s.intactFrom(floor); ; {
+		from, held := s.dropper.holds.oldest(ForBackup)
+		if held && from < floor { // floor need not be the start of a record
+			segments := s.log.Segments()
+			i := slices.IndexFunc(segments, func(seg wal.SegmentInfo) bool { return seg.Start >= floor })
+			if held = i >= 0; held {
+				from = segments[i].Start
+			}
+		}
+		if !held || from >= c.Start.Offset {
+			return nil
+		}
+		hold, err := s.HoldLog(from, ForCheckpoint, nil)
+		if errors.Is(err, wal.ErrDropped) { // the backup has just released it
+			continue
+		} else if err != nil {
+			return err
+		}
+		c.hold.Release()
+		c.hold = hold
+		return c.startAt(from)
+	}
 }
 
 func (s *Store) checkpoint(ctx context.Context, x Indexer, floor Offset) (_ *Checkpoint, err error) {
@@ -174,16 +207,25 @@ func (c *Checkpoint) end(ctx context.Context) error {
 	return nil
 }
 
-func (c *Checkpoint) describe(from Offset) (err error) {
-	s := c.s
-	c.Start, c.Format = wal.Start{Offset: from}, s.Format()
-	if c.Start.Link, err = s.log.LinkAt(from); err != nil {
+// startAt sets the start of the log range.
+func (c *Checkpoint) startAt(from Offset) (err error) {
+	c.Start = wal.Start{Offset: from}
+	if c.Start.Link, err = c.s.log.LinkAt(from); err != nil {
 		return fmt.Errorf("engine: checkpoint: %w", err)
 	}
-	for _, t := range s.log.Terms() {
+	for _, t := range c.s.log.Terms() {
 		if t.Start < from {
 			c.Start.Terms = append(c.Start.Terms, t)
 		}
+	}
+	return nil
+}
+
+func (c *Checkpoint) describe(from Offset) error {
+	s := c.s
+	c.Format = s.Format()
+	if err := c.startAt(from); err != nil {
+		return err
 	}
 	names, err := s.o.FS.List(c.Dir)
 	if err != nil {

@@ -123,6 +123,18 @@ func (set *holdSet) heldBytes(needed Offset) (bytes [holdPurposes]uint64) {
 	return bytes
 }
 
+// oldest returns the least offset that is held for a purpose. ok is false without such a hold.
+func (set *holdSet) oldest(purpose HoldPurpose) (from Offset, ok bool) {
+	set.mu.Lock()
+	defer set.mu.Unlock()
+	for _, h := range set.active {
+		if at := h.Offset(); h.purpose == purpose && (!ok || at < from) {
+			from, ok = at, true
+		}
+	}
+	return from, ok
+}
+
 // oldestHold returns how much of the log before needed the oldest hold keeps, and where its first
 // segment ends. It returns zeros for less than a segment, so that a reader that keeps up is
 // unaffected by a full disk.

@@ -45,13 +45,26 @@ func (s *session) checkpoint(ctx context.Context) (*engine.Checkpoint, error) {
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}
-	c, err := s.store.CheckpointWithIndexes(ctx, s.readableFrom())
+	c, err := s.createCheckpoint(ctx)
 	if isNoSpace(err) {
 		err = fmt.Errorf("%w: %w", errNoCheckpoint, err)
 	} else if err != nil && ctx.Err() != nil {
 		err = context.Cause(ctx)
 	}
 	return c, err
+}
+
+// createCheckpoint includes the unarchived log for a member of a shard. Any member may be promoted,
+// and must then continue the shard's archive without a gap.
+func (s *session) createCheckpoint(ctx context.Context) (*engine.Checkpoint, error) {
+	c, err := s.store.CheckpointWithIndexes(ctx, s.readableFrom())
+	if err != nil || s.hello.shard == "" {
+		return c, err
+	}
+	if err := c.IncludeUnarchived(s.readableFrom()); err != nil {
+		return nil, errors.Join(err, c.Close())
+	}
+	return c, nil
 }
 
 // flush starts a flush unless one is running, and returns a channel that is closed at its end. A

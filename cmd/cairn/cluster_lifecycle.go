@@ -74,7 +74,7 @@ type clusterRemoveCmd struct {
 	target         `embed:""`
 	Nodes          []string `arg:"" name:"node" help:"The nodes to remove, running or lost. To remove a shard, list its primary and its replicas."`
 	KeepShards     bool     `help:"Promote a replica that stays instead of draining its primary."`
-	Force          bool     `help:"Proceed even if a shard then lacks the capacity or the replicas to accept writes, or other copies of the data cannot be confirmed."`
+	Force          bool     `help:"Proceed even if a shard then lacks the capacity or the replicas to accept writes, other copies of the data cannot be confirmed, or the backup gets a gap."`
 	missingFlag    `embed:""`
 	lifecycleFlags `embed:""`
 }

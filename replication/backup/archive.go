@@ -84,6 +84,8 @@ type archived struct {
 	at     uint64        // end of the archive
 	wall   int64         // storage time up to which acknowledged writes are archived
 	skew   int64         // the archiver's skew when this copy was made
+	// drained is set if the line had no slots in the last complete round.
+	drained bool
 }
 
 func (a *archiver) init(m *Manager) {
@@ -146,6 +148,10 @@ func (a *archiver) round(ctx context.Context) error {
 		}
 		return nil
 	}
+	drained := !role.ownsKeys()
+	if !drained && len(role.Maps) > 0 {
+		a.m.recordResult(taskNeeded, a.m.markNeeded(role.Line))
+	}
 	if !role.Archives {
 		a.archiving = false
 		// Check in every round until the primary's head is found, because snapshots wait for it.
@@ -192,7 +198,7 @@ func (a *archiver) round(ctx context.Context) error {
 	if err := a.m.checkMounted(ctx, &role); err != nil {
 		return err
 	}
-	a.progress(func(p *archived) { p.wall = began + a.skew.Load() })
+	a.progress(func(p *archived) { p.wall, p.drained = began+a.skew.Load(), drained && !role.ownsKeys() })
 	archived := archivedTerm{line: a.line, node: role.Node, term: a.terms.Last()}
 	if a.found != nil {
 		archived.previous, archived.previousWall = a.found.Terms.Last(), a.found.Wall
@@ -450,17 +456,6 @@ func (m *Manager) waitTime(ctx context.Context, wall int64) {
 	ctx, cancel := context.WithTimeout(ctx, timeWait)
 	defer cancel()
 	_ = m.waitArchive(ctx, func(s *archived) bool { return s.wall >= wall+s.skew })
-}
-
-// ArchivedThrough reports whether the archive is complete up to a time of this node's clock. If it
-// is not, an upload starts without waiting for the log interval.
-func (m *Manager) ArchivedThrough(t time.Time) bool {
-	s, _ := m.archive.state()
-	complete := s.wall > t.UnixMilli()+s.skew
-	if !complete && !m.archive.failing.Load() {
-		m.archive.wake()
-	}
-	return complete
 }
 
 func (m *Manager) waitArchive(ctx context.Context, enough func(*archived) bool) error {

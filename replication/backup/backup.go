@@ -62,7 +62,7 @@ type Settings struct {
 func DefaultSettings() Settings {
 	return Settings{
 		LogInterval: 10 * time.Second, SnapshotInterval: 24 * time.Hour, Keep: 30 * 24 * time.Hour,
-		MaxHeld: 16 << 30, Reserve: 256 << 20, Bandwidth: 100 << 20,
+		Reserve: 256 << 20, Bandwidth: 100 << 20,
 	}
 }
 
@@ -84,6 +84,7 @@ type Manager struct {
 	snapshots  snapshotter
 	jobs       jobs
 	conflicts  conflictWatcher
+	needed     neededLine
 	origin     string // see repo.Head.Origin
 
 	// ctx is cancelled when all work must stop. work, which every task except the archiver uses, is

@@ -224,8 +224,15 @@ func (m *Manager) Snapshot(ctx context.Context) (*SnapshotRun, error) {
 }
 
 // AwaitRestorable blocks until the line that this node archives can be restored to the present. It
-// takes a snapshot if there is no usable one.
+// takes a snapshot if there is no usable one. The line may then receive its first slot.
 func (m *Manager) AwaitRestorable(ctx context.Context) error {
+	if err := m.awaitRestorable(ctx); err != nil {
+		return err
+	}
+	return m.markNeeded(m.o.Line.BackupRole().Line)
+}
+
+func (m *Manager) awaitRestorable(ctx context.Context) error {
 	now := m.now()
 	if err := m.waitArchive(ctx, func(s *archived) bool { return s.wall >= now+s.skew }); err != nil {
 		return err

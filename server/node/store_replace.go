@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/cairndb/cairn/engine"
+	wal "github.com/cairndb/cairn/engine/log"
 )
 
 // A replica's store can be replaced while the server runs: by a new store after a full sync, or by
@@ -60,6 +61,8 @@ func (n *Node) replaceStore(_ context.Context, swap func(dir string, o engine.Op
 	o := n.StoreOptions()
 	o.Follow = true
 	swapErr := swap(n.Config.Dir(), o)
+	release := HoldRecoveredLog(&o)
+	defer release()
 	store, err := engine.Open(n.Config.Dir(), o)
 	if err != nil {
 		err = fmt.Errorf("failed to reopen the store: %w", err)
@@ -76,6 +79,18 @@ func (n *Node) replaceStore(_ context.Context, swap func(dir string, o engine.Op
 	n.Replication.mark.reset()
 	n.storeMu.Unlock()
 	return store, swapErr
+}
+
+// HoldRecoveredLog makes a store that is opened with o keep its entire log until release is called.
+// The node must adopt the store first, so that the log's readers have taken their own holds.
+func HoldRecoveredLog(o *engine.Options) (release func()) {
+	var hold *wal.Hold
+	o.OnRecovered = func(s *engine.Store) { hold, _ = s.Log().Hold(s.Log().Start()) } // nothing drops log yet
+	return func() {
+		if hold != nil {
+			hold.Release()
+		}
+	}
 }
 
 // adopt prepares a store for the node's use.

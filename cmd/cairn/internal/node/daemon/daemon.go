@@ -64,7 +64,7 @@ type Daemon struct {
 	srv       *server.Server
 	cleanups  []func() // in the order of opening
 
-	releaseLog func() // see retainLogForBackup
+	releaseLog func() // see node.HoldRecoveredLog
 
 	inUse bool  // a command still uses the store, so it cannot be closed
 	err   error // the result of Wait; final once done is closed

@@ -60,7 +60,7 @@ func (d *Daemon) openStore() error {
 	d.started = time.Now()
 	d.fresh = datadir.IsFresh(d.env.FS, d.conf.Dir())
 	o := d.storeOptions()
-	o.OnRecovered = func(s *engine.Store) { d.releaseLog = retainLogForBackup(d.conf, s) }
+	d.releaseLog = node.HoldRecoveredLog(&o)
 	o.Progress = d.recoveryProgress()
 	_, _, o.Follow = d.conf.ReplicaOf()
 	o.Follow = o.Follow || d.conf.ClusterEnabled() && (cluster.HasGroup(d.env.FS, groupDir(d.conf)) || engine.HasResync(d.conf.Dir(), d.env.FS))
@@ -201,19 +201,6 @@ func warnAboutDatabases(conf *config.Config, n *node.Node, log *slog.Logger) {
 	if used := n.UsedDatabases(); used > conf.Databases() {
 		log.Warn("keys exist in databases beyond the configured number and are inaccessible", "greatest", used-1, directive, conf.Databases())
 	}
-}
-
-// retainLogForBackup retains the log that was not yet archived when the node last stopped. Call
-// done once the backup retains the log itself.
-func retainLogForBackup(conf *config.Config, store *engine.Store) (done func()) {
-	if conf.BackupURL() == "" {
-		return func() {}
-	}
-	hold, err := store.Log().Hold(store.Log().Start())
-	if err != nil {
-		return func() {}
-	}
-	return hold.Release
 }
 
 func newRunID() string {

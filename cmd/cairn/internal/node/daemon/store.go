@@ -24,7 +24,7 @@ func StoreOptions(conf *config.Config, env Env) engine.Options {
 	o.LogSegmentBytes = conf.LogSegmentSize()
 	o.LogBacklogBytes = uint64(conf.ReplBacklogSize())
 	if conf.BackupURL() != "" {
-		// Retain everything until the archive's position is known; see retainLogForBackup.
+		// Retain everything until the archive's position is known; see node.HoldRecoveredLog.
 		o.LogBacklogBytes = math.MaxUint64
 	}
 	o.LogRetention = logRetention(conf)

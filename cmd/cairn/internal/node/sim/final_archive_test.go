@@ -4,33 +4,176 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"strconv"
+	"strings"
 	"testing"
 	"time"
+
+	"github.com/cairndb/cairn/cmd/cairn/internal/operate/lifecycle"
+	"github.com/cairndb/cairn/replication/backup/bucket"
+	"github.com/cairndb/cairn/replication/backup/repo"
+	"github.com/cairndb/cairn/server/wire"
+	"github.com/cairndb/cairn/tools/poll"
 )
+
+// backupStorage is a directory for backups that can become unreachable.
+type backupStorage struct {
+	t   *testing.T
+	dir string
+}
+
+func newBackupStorage(t *testing.T) *backupStorage {
+	b := &backupStorage{t, filepath.Join(t.TempDir(), "backup")}
+	b.check(os.Mkdir(b.dir, 0o700))
+	return b
+}
+
+func (b *backupStorage) check(errs ...error) {
+	b.t.Helper()
+	if err := errors.Join(errs...); err != nil {
+		b.t.Fatal(err)
+	}
+}
+
+func (b *backupStorage) args(more ...string) []string {
+	return append(more, "--backup-url", "file://"+b.dir, "--backup-recipients", "none")
+}
+
+func (b *backupStorage) disconnect() {
+	b.check(os.Rename(b.dir, b.dir+".gone"), os.WriteFile(b.dir, nil, 0o600))
+}
+
+func (b *backupStorage) reconnect() { b.check(os.Remove(b.dir), os.Rename(b.dir+".gone", b.dir)) }
+
+func (b *backupStorage) holes() (holes []repo.Hole) {
+	opened, err := bucket.Open("file://"+b.dir, bucket.Options{})
+	b.check(err)
+	l, err := repo.Load(b.t.Context(), opened)
+	b.check(err)
+	for _, head := range l.Heads {
+		holes = append(holes, head.Holes...)
+	}
+	return holes
+}
+
+func awaitArchived(t *testing.T, n *Node) {
+	t.Helper()
+	end, _ := strconv.Atoi(info(t, n, "replication", "master_repl_offset"))
+	poll.Within(t, "the log is archived", 5*time.Minute, func() bool {
+		at, _ := strconv.Atoi(info(t, n, "backup", "backup_archived_offset"))
+		return at >= end && info(t, n, "backup", "backup_state") == "ok"
+	})
+}
+
+// The former primary never returns, so only the new replica can archive the log before its sync.
+func TestNewReplicaContinuesTheArchive(t *testing.T) {
+	skipVariant(t)
+	Run(t, func(t *testing.T, s *Sim) {
+		storage := newBackupStorage(t)
+		args := storage.args("--log-segment-size", "1mb")
+		nodes := oneShard(t, s, 1, 2, args...)
+		old := nodes[0]
+		for range 30 { // once this log is dropped, a replica needs a full sync
+			do(t, old, "SET", "large", strings.Repeat(idOf(t, old), 2500))
+			do(t, old, "DEL", "large")
+		}
+		awaitArchived(t, old)
+		storage.disconnect()
+		do(t, old, "SET", "key", "unarchived")
+		added := s.StartNodes(1, args...)[0]
+		follow(t, added, old)
+		awaitHealthy(t, append(nodes, added), 1)
+		awaitLog(t, "mode=full", added)
+		makePrimary(t, added)
+		old.Kill()
+		storage.reconnect()
+		awaitArchived(t, added)
+		if holes := storage.holes(); len(holes) > 0 {
+			t.Errorf("got the holes %+v, want none", holes)
+		}
+	})
+}
+
+// drainDuringOutage returns a cluster whose second node has lost its only slot since the storage
+// became unreachable.
+func drainDuringOutage(t *testing.T, s *Sim) ([]*Node, *backupStorage) {
+	storage := newBackupStorage(t)
+	nodes := oneShard(t, s, 1, 3, storage.args()...)
+	m := move{nodes[0], nodes[1], 0, 0}
+	m.start(t)
+	awaitState(t, m.source, "success")
+	awaitArchived(t, m.target)
+	storage.disconnect()
+	do(t, m.target, "SET", tagIn(0), "unarchived")
+	m.reversed().start(t)
+	awaitState(t, m.target, "success")
+	return nodes, storage
+}
 
 func TestEmptiedPrimaryWaitsForItsArchive(t *testing.T) {
 	skipVariant(t)
 	Run(t, func(t *testing.T, s *Sim) {
-		storage := filepath.Join(t.TempDir(), "backup")
-		if err := os.Mkdir(storage, 0o700); err != nil {
-			t.Fatal(err)
-		}
-		nodes := oneShard(t, s, 1, 2, "--backup-url", "file://"+storage, "--backup-recipients", "none")
-		m := move{nodes[0], nodes[1], 0, 0}
-		m.start(t)
-		awaitState(t, m.source, "success")
-		time.Sleep(10 * time.Second)
-
-		if err := errors.Join(os.Rename(storage, storage+".gone"), os.WriteFile(storage, nil, 0o600)); err != nil {
-			t.Fatal(err)
-		}
-		do(t, m.target, "SET", tagIn(0), "unarchived")
-		m.reversed().start(t)
-		awaitState(t, m.target, "success")
-		time.Sleep(15 * time.Second)
-		if info(t, m.target, "replication", "role") != "master" {
+		nodes, storage := drainDuringOutage(t, s)
+		drained := nodes[1]
+		time.Sleep(time.Minute)
+		if info(t, drained, "replication", "role") != "master" {
 			t.Fatal("the emptied primary has not waited for its archive")
 		}
-		awaitRole(t, m.target, "slave", time.Minute)
+		storage.reconnect()
+		awaitRole(t, drained, "slave", time.Minute)
+	})
+}
+
+func TestCommandsKeepUnarchivedLog(t *testing.T) {
+	skipVariant(t)
+	Run(t, func(t *testing.T, s *Sim) {
+		nodes, _ := drainDuringOutage(t, s)
+		drained, unused := nodes[1], nodes[2]
+		time.Sleep(5 * time.Second)
+		drained.Stop()
+		drained.Start()
+		awaitHealthy(t, nodes, 0)
+		const want = "has log that the backup lacks"
+		wantErrorReply(t, drained, want, "CLUSTER", "REPLICATE", idOf(t, nodes[0]))
+		wantErrorReply(t, drained, want, "CLUSTER", "RESET", "SOFT")
+		wantErrorReply(t, nodes[0], want, "CLUSTER", "FORGET", idOf(t, drained))
+		do(t, unused, "CLUSTER", "REPLICATE", idOf(t, nodes[0])) // no restore needs its log
+
+		remove := func(force bool) error {
+			o := &lifecycle.Operator{
+				Seed: nodes[0].Addr(), Access: wire.Access{Dialer: s.Dial}, Timeout: 10 * time.Second, Wait: 40 * time.Second, Force: force, Logf: s.Logf,
+			}
+			defer o.Close()
+			plan, err := o.Remove(t.Context(), lifecycle.Removal{Nodes: []string{drained.Addr()}})
+			if err != nil {
+				return err
+			}
+			return o.Execute(t.Context(), plan)
+		}
+		if err := remove(false); err == nil || !strings.Contains(err.Error(), want) {
+			t.Fatalf("got %v, want an error with %q", err, want)
+		}
+		if err := remove(true); err != nil {
+			t.Fatal(err)
+		}
+	})
+}
+
+func TestNewShardWaitsForItsFirstBackup(t *testing.T) {
+	skipVariant(t)
+	Run(t, func(t *testing.T, s *Sim) {
+		storage := newBackupStorage(t)
+		nodes := oneShard(t, s, 1, 2, storage.args()...)
+		awaitArchived(t, nodes[0])
+		storage.disconnect()
+		wantErrorReply(t, nodes[1], "until it is backed up", "CLUSTER", "SETSLOT", "0", "IMPORTING", idOf(t, nodes[0]))
+		m := move{nodes[0], nodes[1], 0, 0}
+		m.start(t)
+		time.Sleep(time.Minute)
+		if got := ownerOfSlots(t, nodes, 0, 0); got != m.source {
+			t.Fatalf("got the owner %v, want %v", got, m.source)
+		}
+		storage.reconnect()
+		m.settle(t, nodes)
 	})
 }

@@ -3,34 +3,21 @@ package lifecycle
 import (
 	"context"
 	"strings"
-	"time"
 
-	"github.com/cairndb/cairn/engine/wake"
+	"github.com/cairndb/cairn/cluster"
 )
 
-// archiveTimeout limits how long unreachable backup storage delays the removal of a shard.
-const archiveTimeout = 30 * time.Second
-
-// archiveLog makes a drained primary upload the rest of its log, which point-in-time recovery needs
-// for the shard's last seconds. A primary that becomes a replica does so automatically.
-func (o *Operator) archiveLog(ctx context.Context, n *node) {
-	if !n.live() || n.Primary != "" {
-		return
+// forget makes one node forget another. It rejects that while the other is a drained primary with
+// log that the backup lacks. If the storage is failing, Force abandons that log.
+func (o *Operator) forget(ctx context.Context, on, n *node) error {
+	err := o.send(ctx, on.state.Addr, "CLUSTER", "FORGET", n.ID)
+	unarchived := err != nil && strings.Contains(err.Error(), cluster.ErrUnarchived.Error())
+	if !unarchived || !o.Force || n.fields["backup_last_error"] == "" {
+		return err
 	}
-	for deadline := time.Now().Add(min(o.Wait, archiveTimeout)); ; {
-		state := o.client(o.Access).Node(ctx, n.state.Addr)
-		fields, err := state.Fields(), state.Err
-		if err == nil {
-			if s := fields["backup_state"]; s == "" || s == "off" {
-				return
-			}
-			if err = o.send(ctx, state.Addr, "CAIRN.CUT", "ARCHIVED", fields["master_replid"], fields["master_repl_offset"]); err == nil {
-				return
-			}
-		}
-		if strings.Contains(err.Error(), "NOPERM") || time.Now().After(deadline) || wake.Sleep(ctx, pollInterval) != nil {
-			o.Logf("Warning: failed to archive the end of the log of %s, so point-in-time recovery may have a gap: %v", n, err)
-			return
-		}
+	if err := o.send(ctx, n.state.Addr, "CLUSTER", "RESET", "HARD"); err != nil {
+		return err
 	}
+	o.Logf("Warning: discarded the unarchived log of %s, so point-in-time recovery has a gap: %s", n, n.fields["backup_last_error"])
+	return o.send(ctx, on.state.Addr, "CLUSTER", "FORGET", n.ID)
 }

@@ -318,9 +318,8 @@ func (o *Operator) evict(ctx context.Context, planned *node, leaving []*node) er
 		if err := barrier.check(ctx, v, n); err != nil {
 			return err
 		}
-		o.archiveLog(ctx, n)
 		for _, other := range v.filter(func(other *node) bool { return other != n && other.lists(n.ID) }) {
-			if err := o.send(ctx, other.state.Addr, "CLUSTER", "FORGET", n.ID); err != nil {
+			if err := o.forget(ctx, other, n); err != nil {
 				return err
 			}
 		}

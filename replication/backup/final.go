@@ -1,0 +1,58 @@
+package backup
+
+import (
+	"context"
+	"sync"
+)
+
+// A node that leaves its line discards the line's log. A restore needs that log up to the loss of
+// the line's last slot, and nothing of a line that has never had one, such as that of a new node.
+
+// neededFile names the last line of this node that has owned slots.
+const neededFile = "needed"
+
+// neededLine caches neededFile.
+type neededLine struct {
+	mu    sync.Mutex
+	line  string
+	saved bool
+}
+
+// markNeeded records that restores need a line's log.
+func (m *Manager) markNeeded(line string) error {
+	n := &m.needed
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.line == line && n.saved {
+		return nil
+	}
+	err := m.stateDir.write(neededFile, line)
+	n.line, n.saved = line, err == nil
+	return err
+}
+
+// isNeeded reports whether restores may need a line's log.
+func (m *Manager) isNeeded(line string) bool {
+	n := &m.needed
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.line != "" {
+		return n.line == line
+	}
+	saved, err := m.stateDir.read(neededFile)
+	return saved == line || err != nil
+}
+
+// AwaitFinal blocks until the archive has all that restores need from the log of this primary,
+// which must have stopped accepting writes. The node may then leave its line.
+func (m *Manager) AwaitFinal(ctx context.Context) error {
+	role := m.o.Line.BackupRole()
+	if role.Line == "" || !role.ownsKeys() && !m.isNeeded(role.Line) {
+		return nil
+	}
+	end := m.o.Store().Log().End()
+	return m.waitArchive(ctx, func(s *archived) bool { return s.at >= end && (s.drained || role.ownsKeys()) })
+}
+
+// ownsKeys reports whether the line owns all or part of any slot.
+func (r *Role) ownsKeys() bool { return r.Slots != "" || len(r.Open) > 0 }
