@@ -290,7 +290,10 @@ func runs(srv *testServer, name string) (found bool) {
 func TestShutdownAbandonsStuckCommands(t *testing.T) {
 	allDrivers(t, func(t *testing.T, s setup) {
 		fault := &faultyLog{}
-		s.store = func(o *engine.Options) { o.FS = errorfs.Wrap(vfs.NewMem(), fault) }
+		s.store = func(o *engine.Options) {
+			o.FS = errorfs.Wrap(vfs.NewMem(), fault)
+			o.SyncPolicy = wal.No // leaves a write for SAVE to sync
+		}
 		srv := start(t, s)
 		c := srv.dial()
 		expect(t, c, "SET k v", "+OK")

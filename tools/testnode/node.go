@@ -158,7 +158,8 @@ func (n *Node) Launch() error {
 	return nil
 }
 
-// WaitReady waits until the node answers PING with anything but LOADING.
+// WaitReady waits until the node answers PING with anything but LOADING. A replica without data
+// answers that until it has reached its primary, which may be never, so it counts as ready.
 func (n *Node) WaitReady(ctx context.Context) error {
 	return poll(ctx, 10*time.Millisecond, func() (bool, error) {
 		if !n.Running() {
@@ -170,7 +171,12 @@ func (n *Node) WaitReady(ctx context.Context) error {
 		}
 		defer c.Close()
 		v, err := c.Do("PING")
-		return err == nil && !strings.HasPrefix(v.Text, "LOADING"), nil
+		if err != nil || !strings.HasPrefix(v.Text, "LOADING") {
+			return err == nil, nil
+		}
+		v, err = c.Do("INFO", "replication")
+		has := func(line string) bool { return strings.Contains(v.Text, "\n"+line+"\r") }
+		return err == nil && has("slave_priority:0") && has("master_sync_in_progress:0") && has("slave_repl_offset:0"), nil
 	})
 }
 
