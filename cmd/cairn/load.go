@@ -25,6 +25,7 @@ type loadCmd struct {
 	Replace      bool     `help:"With --follow: first delete all keys and functions of the target."`
 	Verify       bool     `help:"With --follow: compare all keys before reporting success, instead of a sample."`
 	Partial      bool     `help:"Accept records with an empty or repeated --key, records saved by --rejects, or a JSON Lines export without its last line. Load a corrupt or truncated RDB or compressed file as far as it can be read."`
+	Overwrite    bool     `help:"Restore all keys of a rollback file, even those that have changed since the rollback."`
 	Commands     bool     `help:"Run the lines of a text as commands, even if they look like a table."`
 	Limit        int      `help:"Load at most this many records of the demo data set; 0 for all."`
 	Addr         string   `help:"The standalone node or any node of the cluster: a port, host:port or URL (default: 127.0.0.1:7000, or :6379 if nothing listens there)."`
@@ -40,7 +41,7 @@ type loadCmd struct {
 
 // Help is shown by "cairn load --help".
 func (loadCmd) Help() string {
-	return `Commands are pipelined to the nodes that own their keys, in order for each key. The format is detected from the content. The keys of a data file replace existing ones, each whole or not at all. Except with --key, the target expires nothing during the load. Any failed command, and any skipped data, makes the exit code 1.
+	return `Commands are pipelined to the nodes that own their keys, in order for each key. The format is detected from the content. The keys of a data file replace existing ones, each whole or not at all; those of a rollback file replace only keys that have not changed since. Except with --key, the target expires nothing during the load. Any failed command, and any skipped data, makes the exit code 1.
 
 A table or a file of JSON documents needs --key, unless it has the columns key and value, as an export does. Without --key, the command lists the file's columns and suggests a key.
 
@@ -178,7 +179,7 @@ func (c *loadCmd) load(out *output, l *load.Loader, in *input) error {
 	}
 	in.left.AllowPartial, in.left.Chunks = c.Partial, l.ReplacesKeys()
 	bar := progress.NewBar(out.stderr, in.label, "records", in.size)
-	l.Input, l.Namespace = &in.left, c.Namespace
+	l.Input, l.Namespace, l.Overwrite = &in.left, c.Namespace, c.Overwrite
 	l.OnProblem = func(text string) { bar.Println("  " + text) }
 	loaded, failed, err := run(in.each, func(done int64) {
 		if in.sent != nil {
@@ -190,6 +191,8 @@ func (c *loadCmd) load(out *output, l *load.Loader, in *input) error {
 	printIndented(out.stderr, in.left.Lines())
 	failed += in.left.Failed
 	switch {
+	case errors.Is(err, load.ErrNotRestored):
+		err = fmt.Errorf("%w (%d records were loaded)", err, loaded)
 	case err != nil && !c.DryRun:
 		err = fmt.Errorf("%w (%d commands were loaded before the error, %d failed)", err, loaded, failed)
 	case err == nil && failed > 0:

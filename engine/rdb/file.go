@@ -32,6 +32,8 @@ type File struct {
 	// RedisVersion and ValkeyVersion name the release that wrote the file, if it has such a field.
 	// They are set at the same time.
 	RedisVersion, ValkeyVersion string
+	// Rollback is set at the same time; see KeyWriter.
+	Rollback string
 	// Chunks may be set before Next if the receiver of Commands supports CAIRN.LOADCHUNK. Large
 	// vector sets and sketches are then read in parts too.
 	Chunks bool
@@ -279,6 +281,9 @@ func (f *File) aux() error {
 		return err
 	case "valkey-ver":
 		f.ValkeyVersion, err = f.text()
+		return err
+	case rollbackField:
+		f.Rollback, err = f.text()
 		return err
 	case "aof-base", "aof-preamble":
 		value, err := f.text()

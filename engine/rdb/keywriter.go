@@ -11,6 +11,10 @@ import (
 // KeyWriter writes an RDB file in FormatNewest, one key at a time. The file stays valid if a key is
 // unreadable or too large.
 type KeyWriter struct {
+	// Rollback, if set before the first key, marks the file as one with discarded writes. It
+	// identifies the point in the log after which they were made.
+	Rollback string
+
 	file  fileWriter
 	db    int // the selected database, or -1 before the first key
 	trial trial
@@ -18,8 +22,11 @@ type KeyWriter struct {
 	err   error
 }
 
-// keyOverhead bounds the bytes of a file's header and footer, and of the selection of a database.
-const keyOverhead = 32
+// keyOverhead bounds the bytes of a file's footer, and of the selection of a database.
+const keyOverhead = 23
+
+// rollbackField is the auxiliary field that holds KeyWriter.Rollback.
+const rollbackField = "cairn-rollback"
 
 // NewKeyWriter returns a writer to out, which should be buffered. Without a key, it writes nothing.
 func NewKeyWriter(ctx context.Context, out io.Writer) *KeyWriter {
@@ -31,8 +38,12 @@ func NewKeyWriter(ctx context.Context, out io.Writer) *KeyWriter {
 // elements. After any error, the file is unchanged unless Err reports that error too. A large value
 // is therefore read twice.
 func (f *KeyWriter) Add(t *engine.Txn, db int, k engine.Key, rec engine.Record, limit int64) error {
+	var header []byte
+	if f.db < 0 {
+		header = f.header()
+	}
 	trial := &f.trial
-	trial.head, trial.size, trial.limit = trial.head[:0], 0, limit-keyOverhead
+	trial.head, trial.size, trial.limit = trial.head[:0], 0, limit-keyOverhead-int64(len(header))
 	if err := f.encode(trial, t, k, rec); err != nil {
 		return err
 	}
@@ -40,7 +51,7 @@ func (f *KeyWriter) Add(t *engine.Txn, db int, k engine.Key, rec engine.Record, 
 		return ErrAllExpired
 	}
 	if f.db < 0 {
-		f.write(fmt.Appendf(nil, "REDIS%04d", redisVersion))
+		f.write(header)
 	}
 	if f.db != db {
 		f.db = db
@@ -52,6 +63,17 @@ func (f *KeyWriter) Add(t *engine.Txn, db int, k engine.Key, rec engine.Record, 
 		f.err = f.encode(&f.file, t, k, rec)
 	}
 	return f.err
+}
+
+func (f *KeyWriter) header() []byte {
+	header := fmt.Appendf(nil, "REDIS%04d", redisVersion)
+	if f.Rollback != "" {
+		header = append(header, opAux)
+		for _, text := range []string{rollbackField, f.Rollback} {
+			header = append(appendLength(header, uint64(len(text))), text...)
+		}
+	}
+	return header
 }
 
 func (f *KeyWriter) encode(out io.Writer, t *engine.Txn, k engine.Key, rec engine.Record) error {

@@ -42,6 +42,7 @@ func (a aclTable) Category(name string) (numbers []int, ok bool) {
 var impliedBy = map[string][][]string{
 	"cairn.replace":   replacingCommands,
 	"cairn.unstage":   replacingCommands,
+	"cairn.changed":   replacingCommands,
 	"cairn.loadchunk": {{"restore"}, {"cairn.load"}},
 	"cairn.replay":    {{"json.del"}, {"json.forget"}, {"json.mset"}, {"sort"}},
 	"cairn.transfer":  {{"restore"}, {"restore-asking"}},

@@ -2,7 +2,6 @@ package rollback
 
 import (
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/cairndb/cairn/engine"
@@ -51,11 +50,17 @@ type tailID struct {
 const tailFormat = "%d-%d-%s"
 
 func newTail(from, to engine.Offset, terms []wal.Term) tailID {
-	id := tailID{from, to, "none"}
-	if len(terms) > 0 {
-		id.term = terms[len(terms)-1].ID[:12]
+	return tailID{from, to, lastTerm(terms)}
+}
+
+// termPrefix is the number of digits of a replication ID that identify a term.
+const termPrefix = 12
+
+func lastTerm(terms []wal.Term) string {
+	if len(terms) == 0 {
+		return "none"
 	}
-	return id
+	return terms[len(terms)-1].ID[:termPrefix]
 }
 
 func parseTail(name string) (id tailID, ok bool) {
@@ -67,11 +72,6 @@ func (id tailID) String() string { return fmt.Sprintf(tailFormat, id.from, id.to
 
 // in reports whether the history of a log includes the entire tail.
 func (id tailID) in(log *wal.Log) bool {
-	terms := log.Terms()
-	for _, t := range terms {
-		if strings.HasPrefix(t.ID, id.term) {
-			return wal.CommonPoint([]wal.Term{t}, id.to, terms, log.End()) == id.to
-		}
-	}
-	return false
+	shared, known := Position{id.to, id.term}.sharedWith(log)
+	return known && shared == id.to
 }

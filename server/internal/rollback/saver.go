@@ -38,6 +38,7 @@ func newSaver(ctx context.Context, s *engine.Store, dir directory, id tailID, li
 		deleted: output{dir: dir, path: dir.path(id, deletedSuffix)},
 	}
 	w.encoder = rdb.NewKeyWriter(ctx, &w.values)
+	w.encoder.Rollback = positionIn(s.Log().Terms(), id.from).String()
 	w.txn.SetNoTouch(true)
 	return w
 }
@@ -108,6 +109,9 @@ func (w *saver) saveDeletion(k engine.Key) error {
 	const footerBytes = 9 // of the RDB file
 	w.report.Deleted++
 	var commands []byte
+	if w.deleted.size == 0 {
+		commands = fmt.Appendf(nil, "# cairn-rollback %s\r\n", w.encoder.Rollback)
+	}
 	db := w.logical[k.DB]
 	if db != w.selected {
 		commands = appendCommand(commands, "SELECT", []byte(strconv.Itoa(db)))

@@ -10,5 +10,5 @@ import (
 
 // Commands returns the rows of the family. The caller must not modify them.
 func Commands() []*command.Command {
-	return slices.Concat(genericCommands, dumpCommands, replaceCommands, transferCommands, sortCommands, surveyCommands)
+	return slices.Concat(genericCommands, dumpCommands, replaceCommands, changedCommands, transferCommands, sortCommands, surveyCommands)
 }

@@ -26,7 +26,7 @@ import (
 var overwritesKey = []command.KeySpec{{Flags: []string{"OW", "update"}, BeginIndex: 1, Step: 1}}
 
 var replaceCommands = []*command.Command{{
-	Name: "cairn.replace", Arity: -7, Flags: command.Write | command.DenyOOM | command.Quick | command.NoScript | command.NoMulti, Run: replace,
+	Name: "cairn.replace", Arity: -7, Flags: command.Write | command.DenyOOM | command.Quick | command.NoScript, Run: replace,
 	Group: "server", Since: "0.5.0", Complexity: "That of the writes",
 	Categories: []string{"keyspace"}, Keys: overwritesKey,
 	Summary: "Internal: replaces a key atomically with the value that a sequence of writes builds.",

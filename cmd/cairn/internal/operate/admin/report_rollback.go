@@ -60,7 +60,7 @@ func (r *Report) rollbackLines() (lines []string) {
 			lines = append(lines, "  Store-wide changes were discarded and not saved; see the .json files.")
 		}
 		if n.Command != "" {
-			lines = append(lines, "  To overwrite the current values with the last saved ones, run on that host:", "  "+n.Command)
+			lines = append(lines, "  To restore the last saved keys, except those that have changed since, run on that host:", "  "+n.Command)
 		}
 	}
 	return lines

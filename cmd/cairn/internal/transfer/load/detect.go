@@ -53,6 +53,7 @@ func openRecords(name string, in io.Reader, left *LeftOut) (Records, error) {
 	if compressed {
 		in = b
 	}
+	left.detectRollback(name, b)
 	switch head, _ := b.Peek(8); { // a short file yields fewer bytes
 	case rdb.IsFile(head):
 		return openSnapshot(name, in, b, left)

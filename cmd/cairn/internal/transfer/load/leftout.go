@@ -25,6 +25,8 @@ type LeftOut struct {
 	Commands bool    // the user has stated that a text consists of commands
 	verifier *Loader // see VerifySnapshots
 
+	fork *logPosition // set for a rollback file, before its first record
+
 	replay bool                          // commands follow the snapshot, and may renew keys that have expired
 	onFail func(description, key string) // if set, called immediately for each failure
 	// onRemark, if set, is called immediately for each remark.

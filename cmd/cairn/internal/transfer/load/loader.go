@@ -8,7 +8,8 @@
 //
 // Dataset (dataset.go) is the source for ordinary files, such as CSV.
 //
-// A key is replaced whole or not at all (replace.go).
+// A key is replaced whole or not at all (replace.go). A rollback file replaces only keys that have
+// not changed since (rollback.go).
 //
 // Success means that nothing was left out. The package prints nothing.
 package load
@@ -56,6 +57,8 @@ type Loader struct {
 	Input *LeftOut
 	// Namespace, if set before the first command, confines the load; see namespace.go.
 	Namespace remote.Namespace
+	// Overwrite, if set before Load, lets a rollback file replace keys that have changed since.
+	Overwrite bool
 
 	caller context.Context // ends with an interrupt, but unlike ctx not with a failure
 	ctx    context.Context
@@ -64,6 +67,7 @@ type Loader struct {
 	imports *importMode             // nil unless Import was called
 	dialect atomic.Pointer[Dialect] // nil until a command depends on it
 	indexes existingIndexes
+	restore restorer
 
 	owners   [keys.Slots]uint16 // indexes into topology.Shards
 	lanes    []*lane            // one per primary, or valueLanes for a standalone node
@@ -91,7 +95,7 @@ func New(ctx context.Context, endpoint wire.Endpoint) (*Loader, error) {
 		return nil, err
 	}
 	l := &Loader{caller: ctx, target: t, budget: semaphore.NewWeighted(maxInFlight), lanes: make([]*lane, valueLanes)}
-	l.unrenamed = map[string]*replacement{}
+	l.unrenamed, l.restore.l = map[string]*replacement{}, l
 	l.ctx, l.cancel = context.WithCancelCause(ctx)
 	if l.topology.Cluster {
 		l.lanes = make([]*lane, len(l.topology.Shards))
@@ -128,6 +132,7 @@ func (l *Loader) Load(source Records, show func(loaded int64)) (loaded, failed i
 	a := &applier{l: l}
 	err = source(a.apply)
 	a.end(err)
+	err = cmp.Or(l.restore.flush(), err)
 	if err == nil {
 		err = a.checkAwaitedRules()
 	}
@@ -137,7 +142,7 @@ func (l *Loader) Load(source Records, show func(loaded int64)) (loaded, failed i
 	if err == nil {
 		err = l.checkImport(l.ctx)
 	}
-	err = l.Close(err)
+	err = cmp.Or(l.Close(err), l.restore.err())
 	stopProgress()
 	return l.loaded.Load(), l.failed.Load(), err
 }
@@ -192,6 +197,9 @@ func (l *Loader) exceedsBulkLen(args []string) bool {
 
 // enqueue adds a command to its lane.
 func (l *Loader) enqueue(c sentCommand) error {
+	if l.restore.wants(c.args) {
+		return l.restore.hold(c)
+	}
 	i := 0
 	if l.topology.Cluster && c.slot >= 0 {
 		i = int(l.owners[c.slot])

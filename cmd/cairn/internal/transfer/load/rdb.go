@@ -72,6 +72,10 @@ func (r *Snapshot) Keys(yield func([]string) error) error {
 		if err != nil {
 			return fmt.Errorf("%s, %w", r.Name, err)
 		}
+		if r.File.Rollback != "" {
+			r.Left.noteFork(forkInField, r.File.Rollback)
+			r.File.Rollback = ""
+		}
 		if e.Part == rdb.PartModuleData {
 			if err := r.moduleData(&e, yield); err != nil {
 				return err
