@@ -1,7 +1,9 @@
 package engine
 
 import (
+	"errors"
 	"math/rand/v2"
+	"strings"
 	"testing"
 )
 
@@ -41,5 +43,28 @@ func TestLibraries(t *testing.T) {
 	defer tx.Discard()
 	if err := tx.SetLibraries(nil); err == nil {
 		t.Error("SetLibraries succeeded without the lock")
+	}
+}
+
+// TestUnreadableLibraries checks that libraries in a corrupt blob file do not read as empty.
+func TestUnreadableLibraries(t *testing.T) {
+	t.Parallel()
+	bt := newBlobTest(t)
+	bt.values["libraries"] = blobValue("libraries", "old")
+	s := openTest(t, "d", bt.o)
+	withGlobalLock(t, s, func(tx *Txn) error { return tx.SetLibraries([]byte(bt.values["libraries"])) })
+	if err := errors.Join(s.Flush(t.Context()), s.Close()); err != nil {
+		t.Fatal(err)
+	}
+	bt.corrupt("libraries", func(b []byte, at int) []byte {
+		b[at] ^= 1
+		return b
+	})
+	s, err := Open("d", bt.o)
+	if err == nil {
+		defer s.Close()
+	}
+	if !errors.Is(err, ErrCorrupt) || !strings.Contains(err.Error(), "function libraries") {
+		t.Errorf("got %v, want ErrCorrupt for the function libraries", err)
 	}
 }

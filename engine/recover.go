@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"sync"
 	"time"
 
@@ -140,15 +139,12 @@ func (l *loader) loadTable() error {
 }
 
 func (l *loader) loadLibraries() error {
-	text, closer, err := l.s.db.Get(keys.LibrariesKey)
-	if errors.Is(err, pebble.ErrNotFound) {
-		return nil
-	}
+	text, err := l.s.db.GetCopy(keys.LibrariesKey)
 	if err != nil {
-		return storeerr.Wrap(err)
+		return fmt.Errorf("engine: reading the function libraries: %w", err)
 	}
-	defer closer.Close()
-	text = slices.Clone(text)
-	l.s.libraries.Store(&text)
+	if text != nil {
+		l.s.libraries.Store(&text)
+	}
 	return nil
 }

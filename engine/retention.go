@@ -114,10 +114,11 @@ func (d *logDropper) init(s *Store) {
 // openLog opens the log. Damage that affects no record that recovery needs does not prevent that.
 func (d *logDropper) openLog(o wal.Options) (*wal.Log, error) {
 	s, dir := d.s, d.s.dir.Join(datadir.LogDir)
-	if _, err := s.o.FS.Stat(s.dir.Join(replicatedFile)); err == nil {
+	// Only a file that is known to be absent permits dropping the log that replicas may need.
+	if _, err := s.o.FS.Stat(s.dir.Join(replicatedFile)); !errors.Is(err, iofs.ErrNotExist) {
 		now := s.o.Now()
 		d.replicatedAt.Store(&now)
-		d.marked.Store(true)
+		d.marked.Store(err == nil)
 	}
 	if !s.o.ReadOnly {
 		o.Applied = d.appliedBeforeOpen // Check must report all damage

@@ -101,9 +101,9 @@ func (s *Snapshot) Err() error {
 	return nil
 }
 
-// Get is like pebble.Snapshot.Get.
+// Get is like DB.Get.
 func (s *Snapshot) Get(key []byte) ([]byte, io.Closer, error) {
-	value, closer, err := s.Snapshot.Get(key)
+	value, closer, err := checkedValue(s.Snapshot.Get(key))
 	if errors.Is(err, pebble.ErrNotFound) && s.Err() != nil {
 		err = errExcised
 	}

@@ -81,6 +81,21 @@ func (d *DB) seekCopy(key []byte, durable bool) ([]byte, error) {
 	return append([]byte{}, v...), nil
 }
 
+// Get is like pebble.DB.Get, but returns an error if the value cannot be read.
+func (d *DB) Get(key []byte) ([]byte, io.Closer, error) { return checkedValue(d.DB.Get(key)) }
+
+// checkedValue takes the results of one of Pebble's Get methods. For an unreadable value in a blob
+// file, those return an empty value and no error, which only Close reports.
+func checkedValue(value []byte, closer io.Closer, err error) ([]byte, io.Closer, error) {
+	if err != nil || len(value) > 0 {
+		return value, closer, err
+	}
+	if err := closer.Close(); err != nil {
+		return nil, nil, err
+	}
+	return []byte{}, io.NopCloser(nil), nil
+}
+
 // GetCopy returns a copy of a key's value, or nil if the key is absent.
 func (d *DB) GetCopy(key []byte) ([]byte, error) {
 	value, err := d.getCopy(key)
@@ -98,11 +113,8 @@ func (d *DB) getCopy(key []byte) ([]byte, error) {
 	if err != nil {
 		return nil, storeerr.Wrap(err)
 	}
-	value := append([]byte{}, v...)
-	if err := closer.Close(); err != nil { // only Close reports an unreadable separated value
-		return nil, storeerr.Wrap(err)
-	}
-	return value, nil
+	defer closer.Close()
+	return append([]byte{}, v...), nil
 }
 
 // ValueLen returns the length of a key's value without reading the value, or 0 if the key is
