@@ -34,10 +34,11 @@ func (t *Txn) Commit() error {
 
 // commitLocked is like Commit, but keeps the locks until finish.
 func (t *Txn) commitLocked() (err error) {
-	if t.set.Len() > 0 || t.count > 0 {
-		if err = t.commit(); err != nil {
-			t.Rollback(0)
-		}
+	if err = t.SaveDirty(); err == nil && (t.set.Len() > 0 || t.count > 0) {
+		err = t.commit()
+	}
+	if err != nil {
+		t.Rollback(0)
 	}
 	t.deliverEvents(0) // events emitted by reads
 	return err

@@ -67,6 +67,7 @@ func (t *Txn) FlushAll() error {
 }
 
 func (t *Txn) flushAll() {
+	_ = t.SaveDirty() // Commit returns the error
 	t.pending = pendingValue{}
 	libraries, catalog := t.setsLibraries(), t.catalogWrites()
 	t.set.AddUnindexed(writeset.Op{Kind: writeset.OpFlushAll})

@@ -77,6 +77,7 @@ type Txn struct {
 	keyBuf []byte
 	memo   memo
 	fold   foldState
+	dirty  dirtyHandles
 	metering
 
 	// State used by Commit.
@@ -107,6 +108,7 @@ func (t *Txn) ReleaseBuffers() {
 
 // Mark returns a savepoint for Rollback.
 func (t *Txn) Mark() int {
+	_ = t.SaveDirty() // Commit returns the error
 	t.fold.savepoint = t.set.Len()
 	return t.fold.savepoint
 }
@@ -132,6 +134,7 @@ func (t *Txn) KeysPutSince(mark int, fn func(Key, keys.Type)) {
 func (t *Txn) Rollback(mark int) {
 	recount := false
 	t.pending, t.fold.savepoint = pendingValue{}, mark
+	t.dirty.rollBack(mark)
 	for t.set.Len() > mark {
 		o := t.set.Pop()
 		switch {
@@ -229,6 +232,9 @@ func (t *Txn) Large(k Key) (r Record, large bool) {
 
 // Get returns the record of k. An expired record is reported as absent.
 func (t *Txn) Get(k Key) (Record, bool, error) {
+	if err := t.saveBeforeAccess(k); err != nil {
+		return Record{}, false, err
+	}
 	r, err := t.seek(k)
 	if err != nil {
 		return Record{}, false, err
@@ -329,6 +335,9 @@ type retired struct {
 // retire looks up the existing record of k, if any, and marks its id dead unless it is newID. On
 // return, k is the memo's key.
 func (t *Txn) retire(k Key, newID uint64, old *retired) error {
+	if err := t.saveBeforeAccess(k); err != nil {
+		return err
+	}
 	old.delta.DB = k.DB
 	if t.s.stale.Any() && t.s.stale.HasAll(k.Slot) && !t.set.Flushed() { // the header may be outdated
 		return stale.Error(k.Slot)
@@ -517,6 +526,7 @@ func (t *Txn) finish() {
 	t.releaseLocks()
 	t.arena.Reset()
 	t.fold = foldState{}
+	t.dirty.rollBack(0)
 	t.pending, t.partialIDs, t.part = pendingValue{}, nil, nil
 	t.TruncateEvents(0)
 	t.now, t.seconds, t.lastTouched, t.mayRaise = 0, 0, 0, false

@@ -151,7 +151,7 @@ var unmeasuredCommands = map[string]string{
 	"linear: returns the whole value": `get getdel getex getset mget hgetall hkeys hvals smembers dump
 		bf.scandump cf.scandump ft.get ft.mget`,
 	"linear: the result depends on every element": `bitop lcs digest sunion sunioncard sunionstore zunion
-		zunionstore cms.merge cf.compact copy migrate ft.add debug`,
+		zunionstore cms.merge cf.compact copy migrate ft.add debug cairn.xrepair`,
 	"linear in the request, which creates or replaces the value": `restore restore-asking himport|set
 		bf.reserve bf.loadchunk cf.reserve cf.loadchunk cms.initbydim cms.initbyprob topk.reserve ts.create
 		cairn.load cairn.loadchunk cairn.replace cairn.tslink`,

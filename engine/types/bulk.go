@@ -91,7 +91,8 @@ func (h *Hash) SetAll(pairs [][]byte) (created int64, err error) {
 
 // setMany implements SetAll for a new hash that Redis would encode as a hash table.
 func (h *Hash) setMany(pairs [][]byte) (created int64, err error) {
-	h.state, h.changed = h.state|stateTable, true
+	h.state |= stateTable
+	h.markDirty()
 	if err := h.spreadOut(); err != nil {
 		return 0, err
 	}

@@ -52,8 +52,8 @@ const (
 	expiryPrefix = 1 + 8
 )
 
-// Hash is a transaction's view of the hash at a key, which need not exist. Call Save after
-// modifying it.
+// Hash is a transaction's view of the hash at a key, which need not exist. The transaction saves
+// its changes; see engine.Handle.
 type Hash struct {
 	txn     *engine.Txn
 	key     engine.Key
@@ -137,6 +137,9 @@ func OpenHash(t *engine.Txn, k engine.Key) (h Hash, err error) {
 // Open is like OpenHash, but reuses the memory of h. It invalidates all data that h returned
 // earlier.
 func (h *Hash) Open(t *engine.Txn, k engine.Key) error {
+	if err := saveBeforeReuse(t, h.changed); err != nil {
+		return err
+	}
 	rec, found, err := ReadRecord(t, k, keys.TypeHash)
 	if err != nil {
 		return err
@@ -193,7 +196,20 @@ func reused(memory []byte) []byte {
 }
 
 // Exists reports whether the key exists. A missing hash reads as empty.
-func (h *Hash) Exists() bool { return h.found }
+func (h *Hash) Exists() bool {
+	switch {
+	case !h.changed:
+		return h.found
+	case h.spread():
+		return h.rec.Count > 0
+	}
+	return len(h.packed) > 1
+}
+
+func (h *Hash) markDirty() {
+	h.changed = true
+	h.txn.MarkDirty(h.key, h)
+}
 
 func (h *Hash) spread() bool { return h.rec.Encoding == keys.EncodingSpread }
 
@@ -453,7 +469,7 @@ func (h *Hash) put(field []byte, old storedField, had bool, f storedField) error
 			h.rec.FieldExpireAt = f.expireAt
 		}
 	}
-	h.changed = true
+	h.markDirty()
 	if !h.spread() {
 		if had && !tooLong(limits, field, &f) {
 			h.beforeRemove(field, &old)
@@ -628,7 +644,7 @@ func (h *Hash) remove(field []byte, f storedField) error {
 	if _, err := h.Len(); err != nil {
 		return err
 	}
-	h.changed = true
+	h.markDirty()
 	if !h.spread() {
 		if h.count > 1 {
 			h.beforeRemove(field, &f)
@@ -657,12 +673,13 @@ func (h *Hash) removeSpread(field []byte, f storedField) error {
 	return h.txn.DeleteSub(h.key.Slot, h.rec.ID, sub)
 }
 
-// Save writes the meta record if the hash was modified. It deletes the key if no fields remain.
+// Save implements engine.Handle. It deletes the key if no fields remain.
 func (h *Hash) Save() error {
 	if !h.changed {
 		return nil
 	}
 	h.changed = false
+	h.txn.MarkClean(h.key)
 	n, err := h.Len()
 	if err != nil {
 		return err

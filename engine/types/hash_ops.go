@@ -124,7 +124,7 @@ func ExpireFields(t *engine.Txn, k engine.Key, rec engine.Record, limit int) (n 
 	if err != nil {
 		return 0, err
 	}
-	h.changed = true // FieldExpireAt may change even if no field expired
+	h.markDirty() // FieldExpireAt may change even if no field expired
 	if err := h.Save(); err != nil || n == 0 {
 		return n, err
 	}
@@ -388,7 +388,8 @@ func (h *Hash) deleteMany(fields [][]byte) (done bool, deleted int64, err error)
 	case err != nil || !h.shouldRewrite(n, fields):
 		return false, 0, err
 	case n == int64(h.rec.Count):
-		h.changed, h.rec.Count = true, 0
+		h.rec.Count = 0
+		h.markDirty()
 		return true, deleted, nil
 	}
 	return true, deleted, h.rewriteWithout(removed, omit, uint64(n))
@@ -415,7 +416,8 @@ func (h *Hash) rewriteWithout(removed nameSet, omit []bool, n uint64) error {
 		size += keys.SubBytes(sub, value)
 		return true
 	})
-	h.changed, h.staleExpiry = true, h.rec.FieldExpireAt != 0
+	h.markDirty()
+	h.staleExpiry = h.rec.FieldExpireAt != 0
 	h.rec.ID, h.rec.Count, h.rec.Bytes = id, h.rec.Count-n, size
 	return err
 }

@@ -54,6 +54,7 @@ type Set struct {
 	key               engine.Key
 	rec               engine.Record // Count is also maintained for a packed set
 	found             bool
+	inserted          bool // Insert has added members that are not stored yet
 	form              setForm
 	intsMayBecomeList bool // see afterAdd
 
@@ -88,6 +89,9 @@ func OpenSet(t *engine.Txn, k engine.Key) (s Set, err error) {
 
 // Open is like OpenSet, but reuses the memory of s.
 func (s *Set) Open(t *engine.Txn, k engine.Key) (err error) {
+	if err := saveBeforeReuse(t, s.inserted); err != nil {
+		return err
+	}
 	memory, sub, stateBuf, drawn := s.memory, s.sub, s.stateBuf, s.drawn
 	if s.owned && s.packed != nil {
 		memory = s.packed
@@ -148,7 +152,12 @@ func countEntries(p []byte) (n, longest int, err error) {
 }
 
 // Exists reports whether the key exists. A missing set reads as empty.
-func (s *Set) Exists() bool { return s.found }
+func (s *Set) Exists() bool {
+	if s.timed != nil {
+		return s.timed.Exists()
+	}
+	return s.found
+}
 
 // Len returns the number of unexpired members. Its cost is proportional to the number of expired
 // members that have not been removed yet.

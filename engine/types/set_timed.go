@@ -85,9 +85,12 @@ func (s *Set) countTimed() {
 	}
 }
 
-// Save writes the changes made by SetExpiry and Persist.
+// Save implements engine.Handle.
 func (s *Set) Save() error {
-	if s.timed == nil {
+	switch {
+	case s.timed == nil && s.inserted:
+		return s.Store()
+	case s.timed == nil:
 		return nil
 	}
 	if err := s.timed.Save(); err != nil {

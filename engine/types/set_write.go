@@ -26,15 +26,23 @@ func (s *Set) Add(members [][]byte) (added int64, err error) {
 		done, err := s.AddWithExpiry(members, 0, true)
 		return done.New, err
 	}
-	if added, err = s.Insert(members); added == 0 || err != nil {
+	if added, err = s.insertAll(members); added == 0 || err != nil {
 		return 0, err
 	}
 	return added, s.Store()
 }
 
-// Insert is like Add, but does not call Store and does not support timed sets. A new set that is
-// built by many calls is written incrementally until it is stored.
+// Insert is like Add, but defers Store and does not support timed sets. A new set that is built by
+// many calls is written incrementally until it is stored.
 func (s *Set) Insert(members [][]byte) (added int64, err error) {
+	if added, err = s.insertAll(members); added > 0 {
+		s.inserted = true
+		s.txn.MarkDirty(s.key, s)
+	}
+	return added, err
+}
+
+func (s *Set) insertAll(members [][]byte) (added int64, err error) {
 	s.chooseForm(members)
 	if s.Len() == 0 && s.form == setTable && len(members) >= BulkThreshold {
 		return s.insertMany(members)
@@ -203,7 +211,8 @@ func (s *Set) deleteSub(sub []byte) error {
 
 // Store writes the meta record, or deletes the key if the set is empty.
 func (s *Set) Store() error {
-	s.found = s.rec.Count > 0
+	s.txn.MarkClean(s.key)
+	s.found, s.inserted = s.rec.Count > 0, false
 	if !s.found {
 		_, err := s.txn.Delete(s.key)
 		return err

@@ -56,6 +56,9 @@ const (
 // others.
 var errStream = fmt.Errorf("%w: malformed stream", engine.ErrCorrupt)
 
+// errStreamNodes indicates an inconsistency that Stream.Repair removes.
+var errStreamNodes = fmt.Errorf("%w: the stream's nodes do not match its entries; repair it with CAIRN.XREPAIR", engine.ErrCorrupt)
+
 // Errors returned by stream operations.
 var (
 	ErrIDTooSmall   = errors.New("types: the ID is not greater than the stream's last ID")
@@ -263,8 +266,8 @@ func (s *streamState) decode(value []byte) error {
 	return r.err()
 }
 
-// Stream is a transaction's view of the stream at a key, which need not exist. Modifications write
-// sub-keys immediately; call Save to write the meta record.
+// Stream is a transaction's view of the stream at a key, which need not exist. The transaction
+// saves its changes, and those of its groups and its idempotency table; see engine.Handle.
 type Stream struct {
 	streamState
 	txn   *engine.Txn
@@ -273,6 +276,11 @@ type Stream struct {
 	found bool
 	saved keys.Header  // stored header, corresponding to rec.Value
 	cache *streamCache // nil if nothing is cached
+
+	// The parts that may have buffered changes. dirty is set if any does, including the meta record.
+	dirty            bool
+	dirtyGroups      []*Group
+	dirtyIdempotency *IdempotencyTable
 
 	// sub and scratch are buffers for the key and the value of an entry or a group.
 	sub        [48]byte
@@ -290,9 +298,12 @@ func OpenStream(t *engine.Txn, k engine.Key) (*Stream, error) {
 // Open is like OpenStream, but reuses the memory of s. It invalidates all groups that s returned
 // earlier.
 func (s *Stream) Open(t *engine.Txn, k engine.Key) error {
-	ids, changed := s.ids[:0], s.firstGroup.changed[:0]
+	if err := saveBeforeReuse(t, s.dirty); err != nil {
+		return err
+	}
+	ids, groups, changed := s.ids[:0], s.dirtyGroups[:0], s.firstGroup.changed[:0]
 	*s = Stream{}
-	s.ids, s.firstGroup.changed = ids, changed
+	s.ids, s.dirtyGroups, s.firstGroup.changed = ids, groups, changed
 	rec, found, err := ReadRecord(t, k, keys.TypeStream)
 	s.txn, s.key, s.rec, s.found, s.saved = t, k, rec, found, rec.Header
 	if !found || err != nil {
@@ -320,14 +331,38 @@ func (s *Stream) Create(expireAt int64) error {
 	s.rec.Header = keys.Header{Type: keys.TypeStream, Encoding: keys.EncodingSpread, ID: id, ExpireAt: expireAt}
 	s.streamState = streamState{nextGroup: 1}
 	s.found = true
+	s.markDirty()
 	return nil
 }
 
-// Save writes the stream's meta record if it has changed. Group.Save also calls it.
+// markDirty makes the transaction save the stream. Save compares the records with the stored ones,
+// so an operation calls markDirty whether or not it turns out to change them.
+func (s *Stream) markDirty() {
+	s.dirty = true
+	s.txn.MarkDirty(s.key, s)
+}
+
+// Save implements engine.Handle.
 func (s *Stream) Save() error {
+	if !s.dirty {
+		return nil
+	}
+	for _, g := range s.dirtyGroups {
+		if err := g.write(); err != nil {
+			return err
+		}
+	}
+	if m := s.dirtyIdempotency; m != nil {
+		if err := m.write(); err != nil {
+			return err
+		}
+	}
+	clear(s.dirtyGroups)
+	s.dirty, s.dirtyGroups, s.dirtyIdempotency = false, s.dirtyGroups[:0], nil
+	s.txn.MarkClean(s.key)
 	var buf [256]byte
 	value := s.append(buf[:0])
-	if s.rec.Header == s.saved && bytes.Equal(value, s.rec.Value) {
+	if !s.found || s.rec.Header == s.saved && bytes.Equal(value, s.rec.Value) {
 		return nil
 	}
 	if err := s.txn.Put(s.key, s.rec.Header, value); err != nil {
@@ -368,6 +403,7 @@ func (s *Stream) NodeCount() uint64 { return s.nodes }
 // SetIDs implements XSETID. The caller must have validated the arguments against the entries.
 func (s *Stream) SetIDs(last, maxDeleted StreamID, added uint64) {
 	s.last, s.maxDeleted, s.added = last, maxDeleted, added
+	s.markDirty()
 }
 
 // absent is the length used for a value that does not exist.
@@ -375,6 +411,7 @@ const absent = -1
 
 // put writes a sub-key. old is the length of its previous value, or absent.
 func (s *Stream) put(sub, value []byte, old int) error {
+	s.markDirty()
 	s.subtractSize(sub, old)
 	s.rec.Bytes += keys.SubBytes(sub, value)
 	return s.txn.PutSub(s.key.Slot, s.rec.ID, sub, value)
@@ -382,6 +419,7 @@ func (s *Stream) put(sub, value []byte, old int) error {
 
 // drop deletes a sub-key. old is the length of its value.
 func (s *Stream) drop(sub []byte, old int) error {
+	s.markDirty()
 	s.subtractSize(sub, old)
 	return s.txn.DeleteSub(s.key.Slot, s.rec.ID, sub)
 }
@@ -394,13 +432,13 @@ func (s *Stream) expectDrops(n int64) error {
 	moved, err := relocateFor(s.txn, s.key.Slot, &s.rec, deletesOf(n, streamSubLen))
 	if moved {
 		s.cache = nil // it belongs to the old ID
+		s.markDirty()
 	}
 	return err
 }
 
 // expectMoreDrops is called with the running count n of the entries that a command removes from the
-// stream, or from some groups. Their total is not known, so it prepares for a few at a time. The
-// stream must be saved afterwards.
+// stream, or from some groups. Their total is not known, so it prepares for a few at a time.
 func (s *Stream) expectMoreDrops(n, groups int) error {
 	const step = 64
 	if n%step != 0 {

@@ -79,20 +79,32 @@ func (s *Stream) Add(id StreamID, fields [][]byte) error {
 		return ErrIDTooSmall
 	}
 	sub, value := id.appendKey(append(s.sub[:0], streamEntries)), appendFields(s.scratch[:0], fields)
-	if err := s.appendToNode(id, fields, keys.SubBytes(sub, value)); err != nil {
-		return err
+	if closed, ok := s.appendToNode(id, fields, keys.SubBytes(sub, value)); ok {
+		if err := s.putNode(&closed, absent); err != nil {
+			return err
+		}
 	}
 	if err := s.put(sub, value, absent); err != nil {
 		return err
 	}
 	s.extendReadAheads(s.top, id, value)
-	s.rec.Count++
+	s.countEntry(id)
 	s.added++
-	s.last, s.top = id, id
-	if s.rec.Count == 1 {
+	s.last = id
+	return nil
+}
+
+// countEntry accounts for a new last entry.
+func (s *Stream) countEntry(id StreamID) {
+	s.top = id
+	if s.rec.Count++; s.rec.Count == 1 {
 		s.first = id
 	}
-	return nil
+}
+
+// spans reports whether id is between the first and the last entry.
+func (s *Stream) spans(id StreamID) bool {
+	return s.rec.Count > 0 && id.Compare(s.first) >= 0 && id.Compare(s.top) <= 0
 }
 
 // Entry returns the entry with the given ID.
@@ -106,7 +118,7 @@ func (s *Stream) Entry(id StreamID) (f Fields, ok bool, err error) {
 
 // entry returns the stored value of an entry.
 func (s *Stream) entry(id StreamID) (value []byte, ok bool, err error) {
-	if s.rec.Count == 0 || id.Compare(s.first) < 0 || id.Compare(s.top) > 0 {
+	if !s.spans(id) {
 		return nil, false, nil
 	}
 	if id.Compare(s.maxRangeDeleted) > 0 {

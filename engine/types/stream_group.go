@@ -22,8 +22,8 @@ const (
 // UnknownRead is the value of Group.Read when the number of entries read is unknown.
 const UnknownRead = -1
 
-// Group is a consumer group. Modifications write pending entries immediately; call Group.Save to
-// write everything else.
+// Group is a consumer group. Its changes are saved with the stream, except that an assignment to a
+// field needs Group.Save.
 type Group struct {
 	Name []byte
 	groupState
@@ -33,6 +33,7 @@ type Group struct {
 	loaded        map[uint64]*Consumer // other loaded consumers
 	firstConsumer Consumer             // storage for the first consumer read
 	changed       []*Consumer
+	dirty         bool   // the group is in s.dirtyGroups
 	old           []byte // stored record, if available
 }
 
@@ -195,8 +196,16 @@ func groupKey(name []byte) []byte {
 	return append(append(make([]byte, 0, 1+len(name)), streamGroups), name...)
 }
 
+func (g *Group) markDirty() {
+	if !g.dirty {
+		g.dirty, g.s.dirtyGroups = true, append(g.s.dirtyGroups, g)
+	}
+	g.s.markDirty()
+}
+
 // put and drop wrap the Stream methods and also update the group's size.
 func (g *Group) put(sub, value []byte, old int) error {
+	g.markDirty()
 	before := g.s.rec.Bytes
 	err := g.s.put(sub, value, old)
 	g.bytes += g.s.rec.Bytes - before
@@ -204,6 +213,7 @@ func (g *Group) put(sub, value []byte, old int) error {
 }
 
 func (g *Group) drop(sub []byte, old int) error {
+	g.markDirty()
 	before := g.s.rec.Bytes
 	err := g.s.drop(sub, old)
 	g.bytes -= before - g.s.rec.Bytes
@@ -224,6 +234,7 @@ func (g *Group) dropOwned(sub []byte) error {
 }
 
 func (g *Group) countOwned(sub []byte, n int64) {
+	g.markDirty()
 	size := uint64(n * int64(keys.SubBytes(sub, nil)))
 	g.bytes += size
 	g.s.rec.Bytes += size
@@ -233,6 +244,9 @@ func (g *Group) countOwned(sub []byte, n int64) {
 func (s *Stream) Group(name []byte) (*Group, error) {
 	if s.groups == 0 {
 		return nil, nil
+	}
+	if g := s.dirtyGroup(name); g != nil {
+		return g, nil
 	}
 	value, ok, err := s.get(groupKey(name))
 	if err != nil || !ok {
@@ -254,11 +268,26 @@ func (s *Stream) Group(name []byte) (*Group, error) {
 	return g, nil
 }
 
+// dirtyGroup returns the group with the given name if it is newer than its record, or nil.
+func (s *Stream) dirtyGroup(name []byte) *Group {
+	for _, g := range s.dirtyGroups {
+		if bytes.Equal(g.Name, name) {
+			return g
+		}
+	}
+	return nil
+}
+
 // EachGroup calls fn for each consumer group in name order, until fn returns false. fn must not
 // write.
 func (s *Stream) EachGroup(fn func(g *Group) bool) error {
 	if s.groups == 0 {
 		return nil
+	}
+	if len(s.dirtyGroups) > 0 {
+		if err := s.Save(); err != nil {
+			return err
+		}
 	}
 	var bad error
 	err := s.walk(engine.SubRange{From: []byte{streamGroups}, To: []byte{streamGroups + 1}}, false, func(sub, value []byte) bool {
@@ -271,8 +300,7 @@ func (s *Stream) EachGroup(fn func(g *Group) bool) error {
 	return firstError(err, bad)
 }
 
-// CreateGroup creates a consumer group, which Group.Save writes. It returns ErrGroupExists if the
-// name is taken.
+// CreateGroup creates a consumer group. It returns ErrGroupExists if the name is taken.
 func (s *Stream) CreateGroup(name []byte, last StreamID, read int64) (*Group, error) {
 	g, err := s.Group(name)
 	if err != nil {
@@ -284,11 +312,17 @@ func (s *Stream) CreateGroup(name []byte, last StreamID, read int64) (*Group, er
 	g = &Group{Name: name, s: s, groupState: groupState{LastID: last, Read: read, id: s.nextGroup, nextConsumer: 1, stored: absent}}
 	s.nextGroup++
 	s.groups++
+	g.markDirty()
 	return g, nil
 }
 
-// Destroy deletes the group with its consumers and pending entries. The caller must then call
-// Stream.Save.
+// SetLastID sets LastID and Read.
+func (g *Group) SetLastID(last StreamID, read int64) {
+	g.LastID, g.Read = last, read
+	g.markDirty()
+}
+
+// Destroy deletes the group with its consumers and pending entries.
 func (g *Group) Destroy() error {
 	if g.bytes > 0 {
 		prefix := g.prefix(0)
@@ -300,11 +334,18 @@ func (g *Group) Destroy() error {
 	}
 	g.dropAges()
 	g.s.groups--
+	g.s.dirtyGroups = slices.DeleteFunc(g.s.dirtyGroups, func(other *Group) bool { return other == g })
 	return g.s.drop(groupKey(g.Name), g.stored)
 }
 
-// Save writes the group's changes and the stream's meta record.
+// Save saves the group and its stream.
 func (g *Group) Save() error {
+	g.markDirty()
+	return g.s.Save()
+}
+
+// write writes the changed records of the group and its consumers.
+func (g *Group) write() error {
 	for _, c := range g.changed {
 		if err := g.narrow(&c.span, c.pending, appendNumber(g.prefix(groupOwned), c.id)); err != nil {
 			return err
@@ -328,7 +369,8 @@ func (g *Group) Save() error {
 		g.stored, g.old = len(value), nil // another Save, if any, writes unconditionally
 		g.cacheRecord(value)
 	}
-	return g.s.Save()
+	g.dirty = false
+	return nil
 }
 
 // narrow tightens span if many entries were removed from it. pending is the number of remaining
@@ -446,8 +488,9 @@ func (g *Group) load(c *Consumer) {
 	g.loaded[c.id] = c
 }
 
-// markDirty schedules the consumer's record to be written by Save.
-func (g *Group) markDirty(c *Consumer) {
+// markConsumerDirty schedules the consumer's record to be written with the group.
+func (g *Group) markConsumerDirty(c *Consumer) {
+	g.markDirty()
 	if !c.changed {
 		c.changed = true
 		g.changed = append(g.changed, c)
@@ -464,14 +507,14 @@ func (g *Group) CreateConsumer(name []byte) (c *Consumer, created bool, err erro
 	g.nextConsumer++
 	g.consumers++
 	g.load(c)
-	g.markDirty(c)
+	g.markConsumerDirty(c)
 	return c, true, g.put(g.nameKey(name), binary.AppendUvarint(nil, c.id), absent)
 }
 
 // SetTimes sets when a consumer was last seen and active.
 func (g *Group) SetTimes(c *Consumer, seen, active int64) {
 	c.Seen, c.Active = seen, active
-	g.markDirty(c)
+	g.markConsumerDirty(c)
 }
 
 // dropBacklog deletes the pending entries of a consumer. They are interleaved with those of other

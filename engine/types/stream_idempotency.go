@@ -92,8 +92,8 @@ func digestOf(name []byte) digest {
 	return digest(sum[:16])
 }
 
-// IdempotencyTable holds the idempotency keys that a stream retains. After modifying it, call Save
-// before Stream.Save.
+// IdempotencyTable holds the idempotency keys that a stream retains. Its changes are saved with the
+// stream, except that an assignment to a field needs IdempotencyTable.Save.
 type IdempotencyTable struct {
 	Seconds, Most   uint64 // retention time, and maximum number of keys per producer
 	Producers, Kept uint64 // numbers of producers and keys currently retained
@@ -108,6 +108,9 @@ type IdempotencyTable struct {
 // OpenIdempotency returns the idempotency table of the stream, which must exist. used is false if
 // the stream has never had one.
 func (s *Stream) OpenIdempotency() (m *IdempotencyTable, used bool, err error) {
+	if s.dirtyIdempotency != nil {
+		return s.dirtyIdempotency, true, nil
+	}
 	p := s.txn.Packing()
 	defaults := engine.DefaultPacking()
 	m = &IdempotencyTable{
@@ -139,8 +142,25 @@ func (m *IdempotencyTable) decode(value []byte) error {
 	return nil
 }
 
-// Save writes the table's record.
+func (m *IdempotencyTable) markDirty() {
+	m.s.dirtyIdempotency = m
+	m.s.markDirty()
+}
+
+// CountRepeat counts an entry that was submitted with a retained key.
+func (m *IdempotencyTable) CountRepeat() {
+	m.Repeated++
+	m.markDirty()
+}
+
+// Save saves the table and its stream.
 func (m *IdempotencyTable) Save() error {
+	m.markDirty()
+	return m.s.Save()
+}
+
+// write writes the table's record.
+func (m *IdempotencyTable) write() error {
 	var buf [96]byte
 	value := buf[:0]
 	for _, n := range m.numbers() {
@@ -209,6 +229,7 @@ func (p *producer) name(of digest) []byte  { return append(p.key[:17:17], of[:].
 
 // Add records the key of an entry that was added at time at, in Unix milliseconds.
 func (m *IdempotencyTable) Add(key IdempotencyKey, id StreamID, at int64) error {
+	m.markDirty()
 	p := producer{key: m.producerKey(key.producer)}
 	value, ok, err := m.s.get(p.key)
 	if ok && err == nil {
@@ -342,6 +363,7 @@ func (m *IdempotencyTable) sweepNextProducer(except []byte, now int64) error {
 // SetLimits sets the retention time and the maximum number of keys per producer. If either changes,
 // all keys are discarded.
 func (m *IdempotencyTable) SetLimits(seconds, limit uint64) error {
+	m.markDirty()
 	if seconds == m.Seconds && limit == m.Most {
 		return nil
 	}

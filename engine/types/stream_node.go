@@ -97,8 +97,9 @@ func (n *streamNode) add(id StreamID, fields [][]byte, stored uint64) {
 	n.bytes += stored
 }
 
-// appendToNode accounts for a new entry in the last node, or starts a new node.
-func (s *Stream) appendToNode(id StreamID, fields [][]byte, stored uint64) error {
+// appendToNode accounts for a new entry in the last node, or starts a new node. If ok is true,
+// closed has left the meta record, and the caller must write its sub-key.
+func (s *Stream) appendToNode(id StreamID, fields [][]byte, stored uint64) (closed streamNode, ok bool) {
 	var size uint64
 	for _, p := range fields {
 		size += uint64(len(p))
@@ -111,15 +112,13 @@ func (s *Stream) appendToNode(id StreamID, fields [][]byte, stored uint64) error
 		case s.nodes == 1:
 			s.head = s.tail
 		case s.nodes > 1:
-			if err := s.putNode(&s.tail, absent); err != nil {
-				return err
-			}
+			closed, ok = s.tail, true
 		}
 		s.nodes++
 		s.tail = streamNode{}
 	}
 	s.tail.add(id, fields, stored)
-	return nil
+	return closed, ok
 }
 
 func (s *Stream) putNode(n *streamNode, old int) error {
@@ -144,7 +143,7 @@ func (s *Stream) storedNode(from, to StreamID, reverse bool) (n streamNode, leng
 		err = bad
 	}
 	if err == nil && length == absent {
-		err = errStream
+		err = errStreamNodes
 	}
 	return n, length, err
 }

@@ -73,7 +73,7 @@ func (g *Group) assign(p *PendingEntry, was *PendingEntry, c *Consumer) error {
 		if err := g.putOwned(g.ownedKey(c.id, p.ID)); err != nil {
 			return err
 		}
-		g.markDirty(c)
+		g.markConsumerDirty(c)
 	}
 	p.consumer = c.id
 	g.delivered(p, was == nil)
@@ -91,7 +91,7 @@ func (g *Group) unassign(p *PendingEntry) error {
 	}
 	c.pending--
 	c.span.removed++
-	g.markDirty(c)
+	g.markConsumerDirty(c)
 	return g.dropOwned(g.ownedKey(c.id, p.ID))
 }
 
@@ -208,6 +208,7 @@ func (g *Group) advance(id StreamID) {
 		g.Read = g.s.estimateEntriesRead(id)
 	}
 	g.LastID = id
+	g.markDirty()
 }
 
 // History calls fn for up to count (0 means no limit) of c's pending entries, starting at from. ok
@@ -334,15 +335,12 @@ func (g *Group) PendingEnds() (first, last StreamID, err error) {
 // pending.
 func (g *Group) Acknowledge(ids []StreamID) (n int, err error) {
 	for _, id := range ids {
-		p, ok, err := g.pendingEntry(id)
+		ok, err := g.acknowledgeID(id)
 		if err != nil {
 			return n, err
 		}
 		if !ok {
 			continue
-		}
-		if err := g.acknowledge(&p); err != nil {
-			return n, err
 		}
 		n++
 		if err := g.s.expectMoreDrops(n, 1); err != nil {

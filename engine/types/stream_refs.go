@@ -1,9 +1,6 @@
 package types
 
-import (
-	"cmp"
-	"slices"
-)
+import "cmp"
 
 // References specifies how deleting an entry affects the consumer groups in which it is pending.
 type References uint8
@@ -33,7 +30,6 @@ const (
 type referrers struct {
 	references References
 	groups     []*Group
-	changed    []*Group
 	trimmed    int // number of entries that trim has deleted
 }
 
@@ -67,22 +63,13 @@ func (r *referrers) named(name []byte) *Group {
 	return nil
 }
 
-// acknowledge removes an entry from a group's pending entries list and reports whether it was
-// pending.
-func (r *referrers) acknowledge(g *Group, id StreamID) (ok bool, err error) {
+// acknowledgeID removes an entry from the pending entries list and reports whether it was pending.
+func (g *Group) acknowledgeID(id StreamID) (ok bool, err error) {
 	p, ok, err := g.pendingEntry(id)
 	if !ok || err != nil {
 		return false, err
 	}
-	r.markDirty(g)
 	return true, g.acknowledge(&p)
-}
-
-func (r *referrers) markDirty(g *Group) {
-	if slices.Contains(r.changed, g) {
-		return
-	}
-	r.changed = append(r.changed, g)
 }
 
 // release reports whether an entry may be deleted. With DropReferences, it also removes the
@@ -91,7 +78,7 @@ func (r *referrers) release(id StreamID) (ok bool, err error) {
 	switch r.references {
 	case DropReferences:
 		for _, g := range r.groups {
-			if _, err := r.acknowledge(g, id); err != nil {
+			if _, err := g.acknowledgeID(id); err != nil {
 				return false, err
 			}
 		}
@@ -106,26 +93,17 @@ func (r *referrers) release(id StreamID) (ok bool, err error) {
 	return true, nil
 }
 
-func (r *referrers) save() error {
-	for _, g := range r.changed {
-		if err := g.Save(); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 // beforeID prepares for the i-th ID of a command. Until the command has changed the stream, it must
 // not copy it, because that counts as a modification.
-func (r *referrers) beforeID(d *deletion, i int) error {
-	if !d.anyDeleted && len(r.changed) == 0 {
+func (d *deletion) beforeID(i int) error {
+	if !d.anyDeleted && len(d.s.dirtyGroups) == 0 {
 		return nil
 	}
-	return d.s.expectMoreDrops(i+1, len(r.changed))
+	return d.s.expectMoreDrops(i+1, len(d.s.dirtyGroups))
 }
 
 // DeleteReferenced deletes entries, handling consumer group references as specified, and calls fn
-// with the outcome for each. It saves the stream.
+// with the outcome for each.
 func (s *Stream) DeleteReferenced(ids []StreamID, references References, fn func(Outcome)) error {
 	r, err := s.referrers(references, nil)
 	if err != nil {
@@ -133,7 +111,7 @@ func (s *Stream) DeleteReferenced(ids []StreamID, references References, fn func
 	}
 	d := deletion{s: s}
 	for i, id := range ids {
-		if err := r.beforeID(&d, i); err != nil {
+		if err := d.beforeID(i); err != nil {
 			return err
 		}
 		_, there, err := s.entry(id)
@@ -159,7 +137,7 @@ func (s *Stream) DeleteReferenced(ids []StreamID, references References, fn func
 		}
 		fn(Deleted)
 	}
-	return s.endDeletion(&d, &r)
+	return d.end()
 }
 
 // AcknowledgeAndDelete is like DeleteReferenced, but applies only to entries that are pending in
@@ -173,12 +151,12 @@ func (s *Stream) AcknowledgeAndDelete(group []byte, ids []StreamID, references R
 	g := r.named(group)
 	d := deletion{s: s}
 	for i, id := range ids {
-		if err := r.beforeID(&d, i); err != nil {
+		if err := d.beforeID(i); err != nil {
 			return err
 		}
 		ok := false
 		if g != nil {
-			if ok, err = r.acknowledge(g, id); err != nil {
+			if ok, err = g.acknowledgeID(id); err != nil {
 				return err
 			}
 		}
@@ -198,17 +176,7 @@ func (s *Stream) AcknowledgeAndDelete(group []byte, ids []StreamID, references R
 		}
 		fn(Deleted)
 	}
-	return s.endDeletion(&d, &r)
-}
-
-func (s *Stream) endDeletion(d *deletion, r *referrers) error {
-	if err := d.end(); err != nil {
-		return err
-	}
-	if err := r.save(); err != nil {
-		return err
-	}
-	return s.Save()
+	return d.end()
 }
 
 // trimReferenced implements Trim when consumer group references matter. With OnlyAcknowledged, it
@@ -260,7 +228,7 @@ func (s *Stream) trimReferenced(trim Trim) (removed uint64, err error) {
 		from, _ = end.Next()
 	}
 	s.maxDeleted = maxDeleted // only deletions by ID advance it
-	return removed, s.endDeletion(&d, &r)
+	return removed, d.end()
 }
 
 // trimUnreferenced deletes the nodes that precede both to and the first pending entry, without
@@ -284,7 +252,7 @@ func (s *Stream) trimUnreferenced(groups []*Group, to StreamID, limit uint64) (r
 // trimEntry deletes a released entry.
 func (r *referrers) trimEntry(d *deletion, id StreamID) error {
 	r.trimmed++
-	if err := d.s.expectMoreDrops(r.trimmed, len(r.changed)); err != nil {
+	if err := d.s.expectMoreDrops(r.trimmed, len(d.s.dirtyGroups)); err != nil {
 		return err
 	}
 	_, err := d.delete(id)

@@ -73,6 +73,7 @@ func (t *trimmer) tryAddNode(n *streamNode) bool {
 // Trim deletes entries from the start of the stream and returns their number. It reads the counts
 // of the deleted nodes, but reads the entries of only a few nodes.
 func (s *Stream) Trim(trim Trim) (removed uint64, err error) {
+	s.markDirty() // dropping an empty node changes the stream, although it removes no entry
 	if trim.References != KeepReferences && s.groups > 0 {
 		return s.trimReferenced(trim)
 	}
@@ -142,7 +143,7 @@ func (s *Stream) findTrimmed(t *trimmer) (next streamNode, length int, err error
 
 func (t *trimmer) err() error {
 	if t.corrupt {
-		return errStream
+		return errStreamNodes
 	}
 	return nil
 }
@@ -167,7 +168,7 @@ func (s *Stream) dropEntries(t *trimmer) error {
 			return err
 		}
 		if uint64(len(batch)) != t.entries {
-			return errStream
+			return errStreamNodes
 		}
 		if _, err := s.dropEach(batch); err != nil {
 			return err

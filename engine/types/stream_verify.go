@@ -81,7 +81,7 @@ func (v *streamVerifier) entry(id StreamID, sub, value []byte) error {
 	if v.entries == 0 {
 		v.beginEntries()
 		if id != v.first {
-			return fmt.Errorf("first entry is %v, expected %v", id, v.first)
+			return fmt.Errorf("first entry is %v, expected %v: %w", id, v.first, errStreamNodes)
 		}
 	}
 	v.entries++
@@ -92,7 +92,7 @@ func (v *streamVerifier) entry(id StreamID, sub, value []byte) error {
 		}
 	}
 	if v.at == len(v.nodes) || id.Compare(v.nodes[v.at].first) < 0 {
-		return fmt.Errorf("entry %v belongs to no node", id)
+		return fmt.Errorf("entry %v belongs to no node: %w", id, errStreamNodes)
 	}
 	v.seen.live++
 	v.seen.bytes += keys.SubBytes(sub, value)
@@ -111,7 +111,7 @@ func (v *streamVerifier) beginEntries() {
 func (v *streamVerifier) endNode() error {
 	n := v.nodes[v.at]
 	if n.live != v.seen.live || n.bytes != v.seen.bytes {
-		return fmt.Errorf("node %v has %d entries (%d bytes), but records %d (%d bytes)", n.first, v.seen.live, v.seen.bytes, n.live, n.bytes)
+		return fmt.Errorf("node %v has %d entries (%d bytes), but records %d (%d bytes): %w", n.first, v.seen.live, v.seen.bytes, n.live, n.bytes, errStreamNodes)
 	}
 	v.at++
 	v.seen = streamNode{}
@@ -218,13 +218,13 @@ func (v *streamVerifier) End() error {
 	}
 	switch {
 	case v.entries != v.count:
-		return fmt.Errorf("stream has %d entries, but its record has a count of %d", v.entries, v.count)
+		return fmt.Errorf("stream has %d entries, but its record has a count of %d: %w", v.entries, v.count, errStreamNodes)
 	case v.last != v.top:
 		return fmt.Errorf("last entry is %v, expected %v", v.last, v.top)
 	case v.top.Compare(v.streamState.last) > 0:
 		return fmt.Errorf("last entry %v is greater than the last ID %v", v.top, v.streamState.last)
 	case uint64(len(v.nodes)) != v.streamState.nodes:
-		return fmt.Errorf("stream has %d nodes, but its record has a count of %d", len(v.nodes), v.streamState.nodes)
+		return fmt.Errorf("stream has %d nodes, but its record has a count of %d: %w", len(v.nodes), v.streamState.nodes, errStreamNodes)
 	case uint64(len(v.groups)) != v.streamState.groups:
 		return fmt.Errorf("stream has %d consumer groups, but its record has a count of %d", len(v.groups), v.streamState.groups)
 	}

@@ -10,6 +10,9 @@
 // This package has the six core types. Any other type is a package of its own, which adds a
 // [Descriptor] with [Register]; package example shows how.
 //
+// The transaction saves a changed value at the latest when it commits; see [engine.Handle]. The
+// Save methods only do so earlier.
+//
 // Operations validate their input before the first write, so a failed operation changes nothing.
 // Data that they read remains valid until the transaction ends or the value is modified, unless a
 // method documents a shorter lifetime.
@@ -47,6 +50,14 @@ func readInto(t *engine.Txn, k engine.Key, want keys.Type, rec *engine.Record) (
 		return false, ErrWrongType
 	}
 	return found, err
+}
+
+// saveBeforeReuse saves the changes of a handle that is about to be opened again, if it has any.
+func saveBeforeReuse(t *engine.Txn, dirty bool) error {
+	if !dirty {
+		return nil
+	}
+	return t.SaveDirty()
 }
 
 // subSize returns the number of bytes that a sub-key contributes to Header.Bytes.

@@ -48,9 +48,8 @@ type Scored struct {
 // Clone returns a deep copy of e.
 func (e Scored) Clone() Scored { return Scored{bytes.Clone(e.Member), e.Score} }
 
-// ZSet is a transaction's view of the sorted set at a key, which need not exist. After modifying
-// it, call Save to write its metadata. Until then, the transaction must not access the key in any
-// other way.
+// ZSet is a transaction's view of the sorted set at a key, which need not exist. The transaction
+// saves its changes; see engine.Handle.
 type ZSet struct {
 	txn   *engine.Txn
 	key   engine.Key
@@ -83,6 +82,9 @@ func OpenZSet(t *engine.Txn, k engine.Key) (z ZSet, err error) {
 // Open is like OpenZSet, but reuses the memory of z. It invalidates all data that z returned
 // earlier.
 func (z *ZSet) Open(t *engine.Txn, k engine.Key) (err error) {
+	if err := saveBeforeReuse(t, z.dirty); err != nil {
+		return err
+	}
 	memory, buf, scoreKey, popped, poppedKeys := z.memory, z.buf, z.scoreKey, z.popped, z.poppedKeys
 	*z = ZSet{} // see Set.Open
 	z.txn, z.key, z.memory, z.buf, z.scoreKey, z.popped, z.poppedKeys = t, k, memory, buf, scoreKey, popped, poppedKeys
@@ -117,6 +119,16 @@ func (z *ZSet) Len() int64 {
 }
 
 func (z *ZSet) spread() bool { return z.rec.Encoding == keys.EncodingSpread }
+
+func (z *ZSet) markDirty() {
+	z.dirty = true
+	z.txn.MarkDirty(z.key, z)
+}
+
+func (z *ZSet) markClean() {
+	z.dirty = false
+	z.txn.MarkClean(z.key)
+}
 
 // Encoding returns the OBJECT ENCODING of the set, which must exist.
 func (z *ZSet) Encoding() string { return zsetEncodingOf(z.listpack()) }
@@ -222,6 +234,7 @@ func (z *ZSet) Expect(n int, first []byte) error {
 		z.markSkiplist()
 	}
 	if n > p.ZSetEntries && !z.spread() {
+		z.markDirty()
 		return z.spreadOut()
 	}
 	return nil
@@ -229,7 +242,7 @@ func (z *ZSet) Expect(n int, first []byte) error {
 
 // markSkiplist records that Redis would no longer encode the set as a listpack.
 func (z *ZSet) markSkiplist() {
-	z.dirty = true
+	z.markDirty()
 	if z.spread() {
 		z.setFlag(zsetListpack, false)
 	} else {
@@ -249,7 +262,8 @@ func (z *ZSet) insert(member []byte, score float64) error {
 			return err
 		}
 	}
-	z.dirty, z.found, z.rec.Type = true, true, keys.TypeZSet
+	z.markDirty()
+	z.found, z.rec.Type = true, keys.TypeZSet
 	score = z.stored(score)
 	if z.spread() {
 		return z.insertSpread(member, score)
@@ -269,7 +283,7 @@ func (z *ZSet) stored(score float64) float64 {
 
 // move changes the score of an existing element.
 func (z *ZSet) move(member []byte, old, score float64) error {
-	z.dirty = true
+	z.markDirty()
 	score = z.stored(score)
 	if z.spread() {
 		return z.moveSpread(member, old, score)
@@ -288,14 +302,14 @@ func (z *ZSet) Remove(member []byte) (bool, error) {
 			return false, nil
 		}
 		z.cutPacked(at, end, 1)
-		z.dirty = true
+		z.markDirty()
 		return true, nil
 	}
 	score, found, err := z.Score(member)
 	if err != nil || !found {
 		return false, err
 	}
-	z.dirty = true
+	z.markDirty()
 	return true, z.removeSpread(member, score)
 }
 
@@ -346,7 +360,7 @@ func (z *ZSet) removeMany(members [][]byte) (removed int64, err error) {
 	return removed, z.rewrite(z.Len()-removed, func(e Scored) bool { return !gone.has(e.Member) })
 }
 
-// Save writes the meta record if the set was modified. It deletes the key if no elements remain.
+// Save implements engine.Handle. It deletes the key if no elements remain.
 func (z *ZSet) Save() error {
 	if !z.dirty {
 		return nil
@@ -356,7 +370,7 @@ func (z *ZSet) Save() error {
 			return err
 		}
 	}
-	z.dirty = false
+	z.markClean()
 	switch {
 	case z.Len() == 0:
 		z.found = false

@@ -169,7 +169,7 @@ func (z *ZSet) rewriteAll(all []rescored) error {
 	if err := bulk.End(); err != nil {
 		return err
 	}
-	z.dirty = false
+	z.markClean()
 	return z.saveSpread()
 }
 

@@ -462,8 +462,9 @@ func (z *ZSet) outermost(greatest bool, n int64) ([]Scored, error) {
 
 // clear deletes the key.
 func (z *ZSet) clear() error {
+	z.markClean()
 	_, err := z.txn.Delete(z.key)
-	z.found, z.dirty, z.rec.Count, z.packedCount = false, false, 0, 0
+	z.found, z.rec.Count, z.packedCount = false, 0, 0
 	return err
 }
 
@@ -473,7 +474,7 @@ func (z *ZSet) removeRun(run []Scored) error {
 	if len(run) == 0 {
 		return nil
 	}
-	z.dirty = true
+	z.markDirty()
 	switch {
 	case int64(len(run)) == z.Len():
 		return z.clear()

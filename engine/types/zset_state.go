@@ -420,7 +420,8 @@ func (z *ZSet) rewrite(n int64, retain func(Scored) bool) error {
 	if corrupt || subs != 2*n {
 		return z.corrupt("element")
 	}
-	z.rec.Count, z.dirty = uint64(n), false
+	z.rec.Count = uint64(n)
+	z.markClean()
 	z.ends[0].stale, z.ends[1].stale = true, true
 	return z.saveSpread()
 }

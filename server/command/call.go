@@ -7,9 +7,9 @@ import (
 	"github.com/cairndb/cairn/server/internal/audit"
 )
 
-// Call runs the command's handler under the locks that dispatch took, rolls back its writes if it
-// replied with an error, and records statistics. It returns the handler's running time. EXEC uses
-// it for each queued command.
+// Call runs the command's handler under the locks that dispatch took, and records statistics. If
+// the handler replied with an error, it rolls back its writes, and otherwise saves the values that
+// it changed. It returns the handler's running time. EXEC uses it for each queued command.
 func (c *Ctx) Call() (took time.Duration) {
 	n := c.Node
 	c.errorCounted = false
@@ -48,6 +48,9 @@ func (c *Ctx) Call() (took time.Duration) {
 	} else {
 		c.Cmd.Run(c)
 	}
+	if !c.repliedWithError(reply) {
+		c.FailAtOnError(reply, c.saveChanges())
+	}
 	if !c.nested {
 		c.endMetering(&undo)
 	} else if c.Txn != nil {
@@ -71,7 +74,7 @@ func (c *Ctx) Call() (took time.Duration) {
 	if c.outcome != Replied || c.nested && c.Memory.Err() != nil { // counted later, when it replies
 		return took
 	}
-	failed := c.WriteWait == 0 && reply < len(c.Out.Buf) && c.Out.Buf[reply] == '-'
+	failed := c.repliedWithError(reply)
 	if failed {
 		if c.Txn != nil && c.Cmd.Flags&RunsCommands == 0 {
 			c.Txn.Rollback(undo.writes)
@@ -95,6 +98,20 @@ func (c *Ctx) Call() (took time.Duration) {
 	}
 	observe(c, took, reply)
 	return took
+}
+
+// repliedWithError reports whether the reply that starts at Buf[begin] is an error.
+func (c *Ctx) repliedWithError(begin int) bool {
+	return c.WriteWait == 0 && begin < len(c.Out.Buf) && c.Out.Buf[begin] == '-'
+}
+
+// saveChanges saves the values that the handler has changed so far. If that fails, Call replaces
+// the reply with the error.
+func (c *Ctx) saveChanges() error {
+	if c.Txn == nil {
+		return nil
+	}
+	return c.Txn.SaveDirty()
 }
 
 // runRead runs a handler and counts its keyspace hits and misses.

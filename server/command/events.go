@@ -9,9 +9,10 @@ import (
 // Handlers emit keyspace notifications after the write, with Redis's event names and in Redis's
 // order. The engine emits the "new" and "expired" events itself; see engine/events.go.
 
-// Emit emits a keyspace notification for the key args[i].
+// Emit emits a keyspace notification for the key args[i]. It first saves the changed values, so
+// that the engine's events precede it.
 func (c *Ctx) Emit(class engine.EventClass, name string, i int) {
-	if c.Txn.WantsEvents(class) {
+	if c.saveChanges() == nil && c.Txn.WantsEvents(class) {
 		c.Txn.Notify(class, name, c.DB, c.Args[i])
 	}
 }
@@ -62,7 +63,7 @@ func (c *Ctx) Peek(k engine.Key, classes engine.EventClass) KeyState {
 
 // EmitOverwritten emits the events for a key that now has a value of the given type.
 func (c *Ctx) EmitOverwritten(k engine.Key, old KeyState, kind keys.Type) {
-	if !old.Found {
+	if !old.Found || c.saveChanges() != nil {
 		return
 	}
 	c.Txn.NotifyKey(engine.EventOverwritten, "overwritten", k)

@@ -148,11 +148,11 @@ func (c *checker) checkMeta(p keys.Parsed, key, value []byte) {
 			c.r.problem("slot %d: id %d is used twice, or is both live and dead", p.Slot, h.ID)
 		}
 		rec.Value = bytes.Clone(rec.Value)
-		c.ids[h.ID] = &spread{rec: rec}
+		c.ids[h.ID] = &spread{rec: rec, db: p.DB, name: string(p.Name)}
 		c.checkID(keys.Parsed{Slot: p.Slot, ID: h.ID})
 	} else if c.s.Verify != nil {
 		if _, err := c.s.Verify(rec); err != nil {
-			c.r.problem("slot %d: a value: %v", p.Slot, err)
+			c.valueProblem(p.DB, string(p.Name), err)
 		}
 	}
 	c.checkCache(p.Slot, key, value)
@@ -161,6 +161,8 @@ func (c *checker) checkMeta(p keys.Parsed, key, value []byte) {
 // spread holds the state for checking a value that is stored in sub-keys.
 type spread struct {
 	rec      Record
+	db       uint8
+	name     string
 	started  bool
 	bytes    uint64   // size of the sub-keys, as in Header.Bytes
 	verifier Verifier // nil if there is none or it has returned an error
@@ -207,7 +209,7 @@ func (c *checker) endSpread() {
 	}
 	c.spread = nil
 	if v.rec.Type != keys.TypeString && v.bytes != v.rec.Bytes {
-		c.r.problem("slot %d: the sub-keys of id %d take %d bytes, but its record specifies %d", c.slot, v.rec.ID, v.bytes, v.rec.Bytes)
+		c.valueProblem(v.db, v.name, fmt.Errorf("the sub-keys of id %d take %d bytes, but its record specifies %d", v.rec.ID, v.bytes, v.rec.Bytes))
 	}
 	if v.verifier != nil {
 		c.reportValue(v, v.verifier.End())
@@ -218,8 +220,17 @@ func (c *checker) endSpread() {
 func (c *checker) reportValue(v *spread, err error) {
 	if err != nil {
 		v.verifier = nil
-		c.r.problem("slot %d: the value of id %d: %v", c.slot, v.rec.ID, err)
+		c.valueProblem(v.db, v.name, err)
 	}
+}
+
+// valueProblem adds a problem that names a key of the current slot.
+func (c *checker) valueProblem(db uint8, name string, err error) {
+	where := "a flushed database"
+	if c.s.Databases.Live(db) {
+		where = fmt.Sprint("database ", c.s.Databases.Logical(db))
+	}
+	c.r.problem("slot %d: the value of key %.256q in %s: %v", c.slot, name, where, err)
 }
 
 // endSpreads finishes the last value of a slot, and checks the values that have no sub-keys.

@@ -45,7 +45,7 @@ var ErrIndexOverflow = errors.New("array: index overflow")
 var errCorrupt = fmt.Errorf("%w: malformed array", engine.ErrCorrupt)
 
 // Array is a handle for the value at one key. It is valid until its transaction ends, and can then
-// be opened again, which reuses its buffers. Writes take effect when Save is called.
+// be opened again, which reuses its buffers. The transaction saves its changes.
 type Array struct {
 	Meta
 	txn     *engine.Txn
@@ -62,6 +62,11 @@ type Array struct {
 
 // Open binds a to the array at k. The array is empty if k does not exist.
 func (a *Array) Open(t *engine.Txn, k engine.Key) error {
+	if a.changed {
+		if err := t.SaveDirty(); err != nil {
+			return err
+		}
+	}
 	*a = Array{txn: t, key: k, header: keys.Header{Type: Code}, buf: a.buf, spare: a.spare}
 	rec, found, err := types.ReadRecord(t, k, Code)
 	if !found {
@@ -109,7 +114,7 @@ func (a *Array) Set(index uint64, value []byte) (created bool, err error) {
 	if index > MaxIndex {
 		return false, ErrIndexOverflow
 	}
-	a.changed = true
+	a.markDirty()
 	if !a.spread() {
 		if len(value) <= a.txn.Packing().Bytes {
 			return a.setPacked(index, value)
@@ -165,23 +170,35 @@ func (a *Array) Insert(values [][]byte) (last uint64, err error) {
 }
 
 // MoveCursor sets the index at which Insert writes. It may be Exhausted.
-func (a *Array) MoveCursor(index uint64) { a.next, a.changed = index, true }
+func (a *Array) MoveCursor(index uint64) {
+	a.next = index
+	a.markDirty()
+}
 
-// Save writes the meta record if the array has changed, or deletes the key if it has become empty.
-func (a *Array) Save() (err error) {
-	switch {
-	case !a.changed:
-	case a.count == 0:
-		_, err = a.txn.Delete(a.key)
-	default:
-		if a.spread() {
-			a.header.Count = a.count
-		}
-		a.spare = append(a.encode(a.spare[:0], a.spread()), a.packed...)
-		err = a.txn.Put(a.key, a.header, a.spare)
-		a.unsaved = false
+func (a *Array) markDirty() {
+	a.changed = true
+	a.txn.MarkDirty(a.key, a)
+}
+
+// Dirty reports whether the array has changes that are not saved.
+func (a *Array) Dirty() bool { return a.changed }
+
+// Save implements engine.Handle. It deletes the key if the array has become empty.
+func (a *Array) Save() error {
+	if !a.changed {
+		return nil
 	}
-	return err
+	a.changed = false
+	a.txn.MarkClean(a.key)
+	if a.count == 0 {
+		_, err := a.txn.Delete(a.key)
+		return err
+	}
+	if a.spread() {
+		a.header.Count = a.count
+	}
+	a.spare, a.unsaved = append(a.encode(a.spare[:0], a.spread()), a.packed...), false
+	return a.txn.Put(a.key, a.header, a.spare)
 }
 
 // clear removes all elements. Save then releases the sub-keys, because the ID has changed.
@@ -192,6 +209,7 @@ func (a *Array) clear() error {
 		}
 	}
 	a.header = keys.Header{Type: Code, ExpireAt: a.header.ExpireAt}
-	a.Meta, a.packed, a.changed = Meta{next: a.next}, nil, true
+	a.Meta, a.packed = Meta{next: a.next}, nil
+	a.markDirty()
 	return nil
 }

@@ -294,7 +294,7 @@ func FuzzPacked(f *testing.F) {
 	f.Fuzz(func(t *testing.T, value []byte, index uint64) {
 		rec := engine.Record{Value: value}
 		_, invalid := verify(rec)
-		var a Array
+		a := Array{txn: new(engine.Txn)}
 		var err error
 		if a.packed, err = a.decode(&rec); err != nil {
 			return

@@ -76,7 +76,8 @@ func (a *Array) removed(n, size, lo, hi uint64) error {
 	if n == a.count {
 		return a.clear()
 	}
-	a.count, a.changed = a.count-n, true
+	a.count -= n
+	a.markDirty()
 	a.header.Bytes -= size
 	switch {
 	case hi+1 < a.length:

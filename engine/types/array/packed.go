@@ -88,7 +88,8 @@ func (a *Array) splice(lo, hi uint64, value []byte, put bool) (removed uint64, e
 		a.length = end
 	}
 	a.count -= removed
-	a.packed, a.buf, a.spare, a.changed = out, out, a.buf, true
+	a.packed, a.buf, a.spare = out, out, a.buf
+	a.markDirty()
 	return removed, nil
 }
 

@@ -32,8 +32,8 @@ var (
 	ErrTooLarge = paged.ErrTooLarge
 )
 
-// Filter is a handle for the value at one key. It is valid until the command ends. Changes take
-// effect with Save, which also reports the errors of earlier reads.
+// Filter is a handle for the value at one key. It is valid until the command ends. The transaction
+// saves its changes, which also reports the errors of earlier reads.
 type Filter struct {
 	array paged.Array
 	header
@@ -91,10 +91,11 @@ func (f *Filter) addLayer(capacity uint64, errorRate float64) error {
 		return err
 	}
 	f.layers = append(f.layers, l)
+	f.array.MarkDirty(f)
 	return nil
 }
 
-// Save stores the filter.
+// Save implements engine.Handle.
 func (f *Filter) Save() error {
 	var buf [128]byte
 	return f.array.Save(f.appendState(buf[:0]))
@@ -254,7 +255,7 @@ func (f *Filter) preloadAdds(items [][]byte) {
 }
 
 // Add adds items in order, and calls reply for each with whether it is new. It stops with ErrFull
-// or ErrTooLarge at the first item for which there is no space; earlier items can still be saved.
+// or ErrTooLarge at the first item for which there is no space; earlier items stay added.
 func (f *Filter) Add(items [][]byte, reply func(added bool)) error {
 	if f.items() == 0 {
 		f.array.Renew()
@@ -294,6 +295,7 @@ func (f *Filter) add(h hash) (bool, error) {
 		}
 	}
 	l.items++
+	f.array.MarkDirty(f)
 	return true, nil
 }
 

@@ -70,6 +70,14 @@ func (f *Filter) ScanDump(iterator int64) (next int64, data []byte, err error) {
 
 // LoadChunk applies a result of ScanDump. The header creates the filter, which must not exist.
 func (f *Filter) LoadChunk(iterator int64, data []byte) error {
+	err := f.loadChunk(iterator, data)
+	if err == nil {
+		f.array.MarkDirty(f)
+	}
+	return err
+}
+
+func (f *Filter) loadChunk(iterator int64, data []byte) error {
 	switch {
 	case !f.Exists() && iterator != paged.FirstIterator:
 		return ErrNotFound

@@ -26,7 +26,10 @@ func (f *Filter) deletionCompacts() bool {
 
 // Compact starts or continues a compaction of all layers. One call completes it, unless the filter
 // has hundreds of thousands of items outside its first layer.
-func (f *Filter) Compact() error { return f.compact(compactBudget, true) }
+func (f *Filter) Compact() error {
+	f.array.MarkDirty(f)
+	return f.compact(compactBudget, true)
+}
 
 // compact performs one step. Unless all is set, the compaction ends at the first layer that it
 // cannot remove.

@@ -30,8 +30,8 @@ const Code keys.Type = 17
 // ErrTooLarge means that the parameters of a new filter are out of range.
 var ErrTooLarge = paged.ErrTooLarge
 
-// Filter is a handle for the value at one key. It is valid until the command ends. Changes take
-// effect with Save.
+// Filter is a handle for the value at one key. It is valid until the command ends. The transaction
+// saves its changes.
 type Filter struct {
 	array paged.Array
 	header
@@ -75,13 +75,14 @@ func (f *Filter) Create(p Params) error {
 		return ErrTooLarge
 	}
 	f.header = h
+	f.array.MarkDirty(f)
 	return f.array.AddLayer(sizes[0])
 }
 
 // roundUp returns the smallest power of two that is at least n, or 0 for 0.
 func roundUp(n uint64) uint64 { return 1 << bits.Len64(n-1) }
 
-// Save stores the filter.
+// Save implements engine.Handle.
 func (f *Filter) Save() error {
 	var buf [64]byte
 	return f.array.Save(f.appendState(buf[:0]))
@@ -277,6 +278,7 @@ func (f *Filter) Add(items [][]byte, unique bool, layerLimit int, reply func(Out
 			f.replace(f.array.Layers()-1, e, 0, e.fingerprint)
 		}
 		f.items++
+		f.array.MarkDirty(f)
 		reply(Added)
 		return nil
 	})
@@ -321,6 +323,7 @@ func (f *Filter) Delete(item []byte) (bool, error) {
 	if !f.replaceNewest(e, e.fingerprint, 0) {
 		return false, f.array.Err()
 	}
+	f.array.MarkDirty(f)
 	due := f.deletionCompacts()
 	f.items -= min(f.items, 1) // a loaded header may understate the items
 	if f.deletions++; due {

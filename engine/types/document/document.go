@@ -65,8 +65,8 @@ type limits struct {
 
 var defaultLimits = limits{inline: 16 << 10, page: 4 << 10, child: 1 << 10, root: 256, fanout: 128, inPlace: 8 << 20}
 
-// Document is a handle for the value at one key. It is valid until the command ends. Edits take
-// effect when Save is called.
+// Document is a handle for the value at one key. It is valid until the command ends. The transaction
+// saves its edits.
 //
 // An edit that returns ErrNotFound or json.ErrDepth has changed nothing. After any other error, the
 // caller must roll back the transaction. Values that are passed to an edit must be entirely in
@@ -144,11 +144,17 @@ func (d *Document) Size() int {
 	return d.root.EncodedLen() + int(d.header.Bytes)
 }
 
-// Save writes the edits, if there are any.
+func (d *Document) markDirty() {
+	d.changed = true
+	d.txn.MarkDirty(d.key, d)
+}
+
+// Save implements engine.Handle.
 func (d *Document) Save() error {
 	if !d.changed || d.err != nil {
 		return d.err
 	}
+	d.txn.MarkClean(d.key)
 	if d.Paged() {
 		if d.flush(); d.err != nil {
 			return d.err
@@ -187,7 +193,8 @@ func (d *Document) replaceRoot(v json.Value) error {
 		d.fail(d.Save())
 	}
 	d.dropPages()
-	if d.root, d.changed = v, true; v.EncodedLen() > d.limits.inline {
+	d.markDirty()
+	if d.root = v; v.EncodedLen() > d.limits.inline {
 		d.setRoot(d.fit(v, d.limits.root))
 	}
 	return d.err

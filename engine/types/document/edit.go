@@ -22,7 +22,7 @@ func (d *Document) edit(at json.Location, fn change) error {
 		root = d.fit(root, d.limits.root)
 	}
 	d.setRoot(root)
-	d.changed = true
+	d.markDirty()
 	d.limitBuffers()
 	return d.err
 }

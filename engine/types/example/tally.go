@@ -76,7 +76,7 @@ func (y *Tally) Count(name []byte) (int64, error) {
 }
 
 // Add adds n to the count of a name, and returns the new count. It returns types.ErrOverflow unless
-// n is positive and the total fits in an int64. The caller must call Save afterwards.
+// n is positive and the total fits in an int64.
 func (y *Tally) Add(name []byte, n int64) (int64, error) {
 	if n <= 0 || n > math.MaxInt64-y.total {
 		return 0, types.ErrOverflow
@@ -94,11 +94,13 @@ func (y *Tally) Add(name []byte, n int64) (int64, error) {
 		y.header.Bytes += keys.SubBytes(name, stored)
 	}
 	y.total += n
+	y.txn.MarkDirty(y.key, y) // the transaction calls Save
 	return old + n, y.txn.PutSub(y.key.Slot, y.header.ID, name, stored)
 }
 
-// Save writes the meta record, unless the tally is empty.
+// Save implements engine.Handle. It writes the meta record, unless the tally is empty.
 func (y *Tally) Save() error {
+	y.txn.MarkClean(y.key)
 	if y.header.ID == 0 {
 		return nil
 	}

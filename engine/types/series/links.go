@@ -121,6 +121,7 @@ func (s *Series) RestoreLinks(stored []byte) error {
 	if !ok {
 		return types.ErrRDBFormat
 	}
+	s.markDirty()
 	return s.setLinks(l)
 }
 

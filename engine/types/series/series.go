@@ -187,8 +187,8 @@ func (s *state) cutoff() int64 {
 	return max(s.tail.Last.Time-s.options.Retention, 0)
 }
 
-// Series is a handle for the value at one key. It is valid until its transaction ends. Changes take
-// effect with Save.
+// Series is a handle for the value at one key. It is valid until its transaction ends. The
+// transaction saves its changes.
 type Series struct {
 	state
 	txn     *engine.Txn
@@ -207,6 +207,7 @@ func New(t *engine.Txn, k engine.Key, o Options, resolve types.Resolver) *Series
 	s := &Series{txn: t, key: k, resolve: resolve, header: keys.Header{Type: Code}}
 	s.options = o
 	s.resetTail()
+	s.markDirty()
 	return s
 }
 
@@ -228,8 +229,13 @@ func Open(t *engine.Txn, k engine.Key, resolve types.Resolver) (*Series, error) 
 	return s, nil
 }
 
-// Save writes the meta record.
+// markDirty makes the transaction save the series. An operation that opens other series calls it
+// last, because opening a key may save the dirty handles.
+func (s *Series) markDirty() { s.txn.MarkDirty(s.key, s) }
+
+// Save implements engine.Handle.
 func (s *Series) Save() error {
+	s.txn.MarkClean(s.key)
 	h := keys.Header{Type: Code, Encoding: keys.EncodingInline, ExpireAt: s.header.ExpireAt}
 	if s.header.Bytes > 0 {
 		h.Encoding, h.ID, h.Count, h.Bytes = keys.EncodingSpread, s.header.ID, s.header.Count+s.tail.Count, s.header.Bytes
@@ -245,6 +251,7 @@ func (s *Series) Options() Options { return s.options }
 // SetOptions changes the settings. Changing the retention deletes the expired samples, so that a
 // longer retention does not make them visible again.
 func (s *Series) SetOptions(o Options) error {
+	defer s.markDirty()
 	if o.Retention == s.options.Retention {
 		s.options = o
 		return nil
@@ -325,6 +332,7 @@ func (s *Series) SetLabels(labels [][]byte) error {
 		}
 		stored = chunk.AppendBytes(stored, p)
 	}
+	s.markDirty()
 	if s.labeled {
 		old, _, err := s.txn.GetSub(s.key.Slot, s.header.ID, labelsKey)
 		if err != nil {

@@ -32,7 +32,10 @@ func (s *Series) Add(x Sample, policy Policy) (stored bool, err error) {
 			return false, err
 		}
 	}
-	return true, s.put(x, policy)
+	if err = s.put(x, policy); err == nil {
+		s.markDirty()
+	}
+	return true, err
 }
 
 // put implements Add for a sample that is neither too old nor ignored.
@@ -214,6 +217,7 @@ func (p Policy) apply(old, value float64) (float64, error) {
 // Delete removes the samples in [from, to], updates the destinations of the rules, and returns the
 // number of unexpired samples that it removed.
 func (s *Series) Delete(from, to int64) (int64, error) {
+	defer s.markDirty()
 	last := s.Last().Time
 	if from > min(to, last) {
 		return 0, nil

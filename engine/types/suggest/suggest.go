@@ -99,9 +99,9 @@ func Open(t *engine.Txn, k engine.Key) (*Dictionary, error) {
 // Len returns the number of strings.
 func (d *Dictionary) Len() int64 { return int64(d.header.Count) }
 
-// Save writes the meta record, or deletes the key if the dictionary is empty. Call it after any
-// change.
+// Save implements engine.Handle. It deletes the key if the dictionary is empty.
 func (d *Dictionary) Save() error {
+	d.txn.MarkClean(d.key)
 	if d.header.Count == 0 {
 		_, err := d.txn.Delete(d.key)
 		return err
@@ -119,6 +119,7 @@ func (d *Dictionary) take(sub []byte) (old Suggestion, found bool, err error) {
 	if !found {
 		return old, false, err
 	}
+	d.txn.MarkDirty(d.key, d)
 	d.header.Count--
 	d.header.Bytes -= keys.SubBytes(sub, stored)
 	old, err = decodeEntry(sub, stored)
@@ -162,6 +163,7 @@ func (d *Dictionary) put(sub []byte, s Suggestion) (err error) {
 		}
 	}
 	stored := s.encode()
+	d.txn.MarkDirty(d.key, d)
 	d.header.Count++
 	d.header.Bytes += keys.SubBytes(sub, stored)
 	return d.txn.PutSub(d.key.Slot, d.header.ID, sub, stored)

@@ -183,8 +183,9 @@ func (s *Set) Create(c Config) (err error) {
 	return err
 }
 
-// Save writes the meta record, or deletes the key if the set is empty. Call it after any change.
+// Save implements engine.Handle. It deletes the key if the set is empty.
 func (s *Set) Save() error {
+	s.txn.MarkClean(s.key)
 	s.dropCopy()
 	if s.header.Count == 0 {
 		_, err := s.txn.Delete(s.key)
@@ -289,6 +290,7 @@ func (s *Set) addNew(name []byte, e Element) error {
 
 // subtract removes an element's value from the totals.
 func (s *Set) subtract(name []byte, e Element) {
+	s.txn.MarkDirty(s.key, s)
 	s.header.Bytes -= keys.SubBytes(elementKey(name), e.stored)
 	if len(e.Attributes) > 0 {
 		s.Attributes--
@@ -306,6 +308,7 @@ func (s *Set) put(name []byte, e Element) error {
 }
 
 func (s *Set) putSub(sub, value []byte) error {
+	s.txn.MarkDirty(s.key, s)
 	s.header.Bytes += keys.SubBytes(sub, value)
 	return s.txn.PutSub(s.key.Slot, s.header.ID, sub, value)
 }

@@ -50,7 +50,7 @@ var ErrTooLarge = errors.New("paged: the array would be too large")
 var errCorrupt = fmt.Errorf("%w: malformed paged array", engine.ErrCorrupt)
 
 // Array is a handle for the value at one key. It is valid until the command ends, and must not be
-// copied. Changes take effect with Save.
+// copied. The owner calls MarkDirty when it changes the array or its state.
 //
 // Accessors return no errors. After the first error they read zeros, and Err and Save return that
 // error. Positions must be within their layer.
@@ -254,8 +254,12 @@ func (a *Array) pageCount() (n uint64) {
 	return n
 }
 
+// MarkDirty makes the transaction save the owner, which must call Save.
+func (a *Array) MarkDirty(owner engine.Handle) { a.txn.MarkDirty(a.key, owner) }
+
 // Save writes the changed pages, and the meta record with the owner's state.
 func (a *Array) Save(state []byte) error {
+	a.txn.MarkClean(a.key)
 	if a.Flush(); a.err != nil {
 		return a.err
 	}

@@ -26,7 +26,9 @@ func withHandle(run func(c *command.Ctx, a *array.Array)) func(c *command.Ctx) {
 	return func(c *command.Ctx) {
 		a := handles.Get().(*array.Array)
 		run(c, a)
-		handles.Put(a)
+		if !a.Dirty() { // otherwise the transaction still refers to it
+			handles.Put(a)
+		}
 	}
 }
 

@@ -9,11 +9,8 @@ import (
 	"github.com/cairndb/cairn/server/command"
 )
 
-// finishWrite saves the array, emits the command's event and replies with n, unless err is set.
+// finishWrite emits the command's event and replies with n, unless err is set.
 func finishWrite(c *command.Ctx, a *array.Array, n uint64, err error) {
-	if err == nil {
-		err = a.Save()
-	}
 	if err != nil {
 		c.Fail(err)
 		return

@@ -43,9 +43,6 @@ func add(c *command.Ctx) {
 	if err == nil {
 		n, err = y.Add(c.Args[2], n)
 	}
-	if err == nil {
-		err = y.Save()
-	}
 	switch {
 	case errors.Is(err, types.ErrOverflow): // a family chooses the texts of its own errors
 		c.Out.Error("ERR the total of the tally would overflow")

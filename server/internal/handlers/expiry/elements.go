@@ -24,11 +24,10 @@ type Collection interface {
 	SetExpiry(element []byte, at int64, cond types.Condition) (types.FieldResult, error)
 	Persist(element []byte) (types.FieldResult, error)
 	Exists() bool
-	Save() error
 }
 
-// ChangeElements replies with the result of change for each element, and saves the collection.
-// event is emitted for elements that were changed but not deleted.
+// ChangeElements replies with the result of change for each element. event is emitted for elements
+// that were changed but not deleted.
 func ChangeElements(c *command.Ctx, x Collection, w *Words, event string, names [][]byte, change func(name []byte) (types.FieldResult, error)) {
 	begin, done := len(c.Out.Buf), Events{Words: w, Set: event}
 	c.Out.Array(len(names))
@@ -40,10 +39,6 @@ func ChangeElements(c *command.Ctx, x Collection, w *Words, event string, names 
 		}
 		done.Note(c, name, result)
 		c.Out.Int(int64(result))
-	}
-	if err := x.Save(); err != nil {
-		c.FailAt(begin, err)
-		return
 	}
 	done.Emit(c, x)
 }

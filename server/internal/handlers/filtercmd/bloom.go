@@ -70,7 +70,7 @@ func bloomReserve(c *command.Ctx) {
 	case f.Exists():
 		c.Out.Error(errExists)
 	default:
-		replySaved(c, f, f.Create(p), bloomErrors)
+		finishWrite(c, f.Create(p), bloomErrors)
 	}
 }
 
@@ -180,7 +180,7 @@ func addToBloom(c *command.Ctx, f *bloom.Filter, p bloom.Params, items [][]byte)
 		c.InsertHeader(begin, '*', replies)
 	}
 	if err == nil && changed {
-		err = save(c, f)
+		emit(c)
 	}
 	c.FailAtOnError(begin, err)
 }
@@ -286,7 +286,7 @@ func bloomLoadChunk(c *command.Ctx) {
 		return
 	}
 	if f, ok := openBloom(c, false); ok {
-		replySaved(c, f, f.LoadChunk(iterator, c.Args[3]), bloomErrors)
+		finishWrite(c, f.LoadChunk(iterator, c.Args[3]), bloomErrors)
 	}
 }
 

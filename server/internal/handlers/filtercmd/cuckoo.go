@@ -77,7 +77,7 @@ func cuckooReserve(c *command.Ctx) {
 	case f.Exists():
 		c.Out.Error(errExists)
 	default:
-		replySaved(c, f, f.Create(p), cuckooErrors)
+		finishWrite(c, f.Create(p), cuckooErrors)
 	}
 }
 
@@ -159,7 +159,7 @@ func addToCuckoo(c *command.Ctx, f *cuckoo.Filter, p cuckoo.Params, items [][]by
 		changed = changed || o == cuckoo.Added
 	})
 	if err == nil && changed {
-		err = save(c, f)
+		emit(c)
 	}
 	c.FailAtOnError(begin, err)
 }
@@ -184,7 +184,7 @@ func cuckooDel(c *command.Ctx) {
 	}
 	deleted, err := f.Delete(c.Args[2])
 	if err == nil && deleted {
-		err = save(c, f)
+		emit(c)
 	}
 	if err != nil {
 		c.Fail(err)
@@ -195,7 +195,7 @@ func cuckooDel(c *command.Ctx) {
 
 func cuckooCompact(c *command.Ctx) {
 	if f, ok := openCuckoo(c, "Cuckoo filter was not found"); ok {
-		replySaved(c, f, f.Compact(), nil)
+		finishWrite(c, f.Compact(), nil)
 	}
 }
 
@@ -261,7 +261,7 @@ func cuckooLoadChunk(c *command.Ctx) {
 		return
 	}
 	if f, ok := openCuckoo(c, ""); ok {
-		replySaved(c, f, f.LoadChunk(iterator, c.Args[3]), cuckooErrors)
+		finishWrite(c, f.LoadChunk(iterator, c.Args[3]), cuckooErrors)
 	}
 }
 

@@ -86,22 +86,17 @@ func fail(c *command.Ctx, err error, texts []errorText) {
 	c.Fail(err)
 }
 
-// save stores a filter, and emits a keyspace notification with the name of the command.
-func save(c *command.Ctx, f interface{ Save() error }) error {
-	err := f.Save()
-	if err == nil {
-		c.Emit(engine.EventModule, c.Cmd.Name, 1)
-	}
-	return err
-}
+// emit emits a keyspace notification with the name of the command.
+func emit(c *command.Ctx) { c.Emit(engine.EventModule, c.Cmd.Name, 1) }
 
-// replySaved completes a write whose reply is OK. err is the write's error so far, if any.
-func replySaved(c *command.Ctx, f interface{ Save() error }, err error, texts []errorText) {
+// finishWrite completes a write whose reply is OK. err is the write's error so far, if any.
+func finishWrite(c *command.Ctx, err error, texts []errorText) {
 	if err != nil {
 		fail(c, err, texts)
 		return
 	}
-	c.ReplyOK(save(c, f))
+	emit(c)
+	c.Out.OK()
 }
 
 // replyContains replies to EXISTS or MEXISTS.

@@ -148,9 +148,7 @@ func hsetex(c *command.Ctx) {
 				return
 			}
 			if found != o.IfAll {
-				if saveHash(c, h) {
-					c.Out.Int(0)
-				}
+				c.Out.Int(0)
 				return
 			}
 		}
@@ -169,12 +167,10 @@ func hsetex(c *command.Ctx) {
 			return
 		}
 	}
-	if saveHash(c, h) {
-		if !existed && !h.Exists() { // Redis creates the key before it expires the fields
-			c.Emit(engine.EventNew, "new", 1)
-		}
-		pairsEvent(c, o.pairs)
-		done.Emit(c, h)
-		c.Out.Int(1)
+	if !existed && !h.Exists() { // Redis creates the key before it expires the fields
+		c.Emit(engine.EventNew, "new", 1)
 	}
+	pairsEvent(c, o.pairs)
+	done.Emit(c, h)
+	c.Out.Int(1)
 }

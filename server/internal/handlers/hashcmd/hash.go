@@ -23,9 +23,6 @@ func hash(c *command.Ctx) (h *types.Hash, ok bool) {
 	return h, c.Succeeded(h.Open(c.Txn, c.Key(1)))
 }
 
-// saveHash saves the hash, or replies with an error.
-func saveHash(c *command.Ctx, h *types.Hash) bool { return c.Succeeded(h.Save()) }
-
 func hset(c *command.Ctx) {
 	if created, ok := setFields(c); ok {
 		c.Out.Int(created)
@@ -53,10 +50,8 @@ func setFields(c *command.Ctx) (created int64, ok bool) {
 		c.Fail(err)
 		return 0, false
 	}
-	if ok = saveHash(c, h); ok {
-		pairsEvent(c, c.Args[2:])
-	}
-	return created, ok
+	pairsEvent(c, c.Args[2:])
+	return created, true
 }
 
 func hsetnx(c *command.Ctx) {
@@ -72,12 +67,10 @@ func hsetnx(c *command.Ctx) {
 		c.Fail(err)
 		return
 	}
-	if saveHash(c, h) {
-		if !found {
-			pairsEvent(c, c.Args[2:])
-		}
-		c.ReplyBool(!found)
+	if !found {
+		pairsEvent(c, c.Args[2:])
 	}
+	c.ReplyBool(!found)
 }
 
 func hget(c *command.Ctx) {
@@ -98,8 +91,7 @@ func hmget(c *command.Ctx) {
 }
 
 // replyFields replies with the values of the named fields. If change is not nil, it is called for
-// each existing field after that field has been read, expired fields are deleted, and the hash is
-// saved.
+// each existing field after that field has been read, and expired fields are deleted.
 func replyFields(c *command.Ctx, h *types.Hash, names [][]byte, event string, change func(name []byte) (types.FieldResult, error)) {
 	begin, done := len(c.Out.Buf), expiry.Events{Words: &fieldWords, Set: event}
 	h.Preload(names)
@@ -124,10 +116,6 @@ func replyFields(c *command.Ctx, h *types.Hash, names [][]byte, event string, ch
 			c.FailAt(begin, err)
 			return
 		}
-	}
-	if err := h.Save(); err != nil {
-		c.FailAt(begin, err)
-		return
 	}
 	done.Emit(c, h)
 }
@@ -208,9 +196,6 @@ func hdel(c *command.Ctx) {
 		c.Fail(err)
 		return
 	}
-	if !saveHash(c, h) {
-		return
-	}
 	if n > 0 {
 		fieldEvent(c, "hdel", 1, deleted)
 	}
@@ -253,7 +238,7 @@ func hincrby(c *command.Ctx) {
 		c.Out.Error("ERR hash value is not an integer")
 	case err != nil:
 		c.Fail(err)
-	case saveHash(c, h):
+	default:
 		fieldEvent(c, "hincrby", 1, c.Args[2:3])
 		c.Out.Int(sum)
 	}
@@ -279,7 +264,7 @@ func hincrbyfloat(c *command.Ctx) {
 		c.Out.Error("ERR hash value is not a float")
 	case err != nil:
 		c.Fail(err)
-	case saveHash(c, h):
+	default:
 		fieldEvent(c, "hincrbyfloat", 1, c.Args[2:3])
 		c.Out.Bulk(sum)
 	}

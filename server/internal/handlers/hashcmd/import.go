@@ -70,9 +70,6 @@ func himportSet(c *command.Ctx) {
 	for i := 0; i < len(fields) && err == nil; i++ {
 		_, err = h.Set(fields[i], values[i], false)
 	}
-	if err == nil {
-		err = h.Save()
-	}
 	if err != nil {
 		c.Fail(err)
 		return

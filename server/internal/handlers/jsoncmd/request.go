@@ -196,27 +196,23 @@ func (r *request) arityError() error {
 	return replyError("ERR wrong number of arguments for '" + r.Cmd.Name + "' command")
 }
 
-// save stores the current document, which is the key args[i], and emits the event. In a batch,
-// both are left to saveBatch.
+// save emits the event for the current document, which is the key args[i], and so saves it. In a
+// batch, that is left to saveBatch.
 func (r *request) save(i int, event string) error {
 	if r.batch.enabled {
 		r.batch.unsaved++
-		return r.doc.Err()
+	} else {
+		r.Emit(engine.EventModule, event, i)
 	}
-	if err := r.doc.Save(); err != nil {
-		return err
-	}
-	r.Emit(engine.EventModule, event, i)
-	return nil
+	return r.doc.Err()
 }
 
 func (r *request) saveBatch() error {
 	if r.batch.unsaved == 0 {
 		return nil
 	}
-	err := r.doc.Save()
-	for ; err == nil && r.batch.unsaved > 0; r.batch.unsaved-- {
+	for ; r.batch.unsaved > 0; r.batch.unsaved-- {
 		r.Emit(engine.EventModule, r.Cmd.Name, r.batch.key)
 	}
-	return err
+	return r.doc.Err()
 }

@@ -188,9 +188,6 @@ func (r *addRequest) write(c *command.Ctx, h *types.Hash, exists bool) error {
 	if _, err := h.SetAll(r.pairs); err != nil {
 		return err
 	}
-	if err := h.Save(); err != nil {
-		return err
-	}
 	c.Emit(engine.EventHash, "hset", documentKey)
 	if c.Txn.WantsEvents(engine.EventSubkeys) {
 		var fields [][]byte

@@ -100,7 +100,7 @@ func restoreLinks(c *command.Ctx) {
 	if err == nil {
 		err = s.RestoreLinks(c.Args[2])
 	}
-	saveOK(c, s, "ts.alter", err)
+	finishWrite(c, "ts.alter", err)
 }
 
 // policyKey returns the name of the destination series for key under the ts-compaction-policy rule

@@ -11,7 +11,7 @@ import (
 	"github.com/cairndb/cairn/server/command"
 )
 
-// newSeries returns an unsaved series for args[1], with the options in w.
+// newSeries returns a new series for args[1], with the options in w.
 func newSeries(c *command.Ctx, w words) (*series.Series, error) {
 	r, err := parseOptions(c, w, defaults(c))
 	if err != nil {
@@ -21,9 +21,9 @@ func newSeries(c *command.Ctx, w words) (*series.Series, error) {
 	return s, s.SetLabels(r.labels)
 }
 
-// saveOK saves the series at args[1] unless err is set, emits an event, and replies.
-func saveOK(c *command.Ctx, s *series.Series, event string, err error) {
-	if !failed(c, err) && !failed(c, s.Save()) {
+// finishWrite emits an event for the series at args[1] and replies with OK, unless err is set.
+func finishWrite(c *command.Ctx, event string, err error) {
+	if !failed(c, err) {
 		c.Emit(engine.EventModule, event, 1)
 		c.Out.OK()
 	}
@@ -35,8 +35,8 @@ func create(c *command.Ctx) {
 		err = errExists
 	}
 	if !failed(c, err) {
-		s, err := newSeries(c, c.Args[2:])
-		saveOK(c, s, "ts.create", err)
+		_, err := newSeries(c, c.Args[2:])
+		finishWrite(c, "ts.create", err)
 	}
 }
 
@@ -52,7 +52,7 @@ func alter(c *command.Ctx) {
 	if err == nil && r.hasLabels {
 		err = s.SetLabels(r.labels)
 	}
-	saveOK(c, s, "ts.alter", err)
+	finishWrite(c, "ts.alter", err)
 }
 
 // parseTime parses the time of a new sample, where * stands for now.
@@ -100,10 +100,8 @@ func store(c *command.Ctx, i int, s *series.Series, x series.Sample, policy seri
 	if !stored || err != nil {
 		return s.Last().Time, err
 	}
-	if err = s.Save(); err == nil {
-		c.Emit(engine.EventModule, event, i)
-	}
-	return x.Time, err
+	c.Emit(engine.EventModule, event, i)
+	return x.Time, nil
 }
 
 func replyTime(c *command.Ctx, at int64, err error) {
@@ -217,7 +215,7 @@ func del(c *command.Ctx) {
 		return
 	}
 	n, err := s.Delete(from, to)
-	if !failed(c, err) && !failed(c, s.Save()) {
+	if !failed(c, err) {
 		c.Emit(engine.EventModule, "ts.del", 1)
 		c.Out.Int(n)
 	}

@@ -94,16 +94,10 @@ func xclaim(c *command.Ctx) {
 		return
 	}
 	if o.last.Compare(g.LastID) > 0 {
-		g.LastID = o.last
+		g.SetLastID(o.last, g.Read)
 	}
 	at := len(c.Out.Buf)
-	err := claim(c, g, &o)
-	if err == nil {
-		err = g.Save()
-	}
-	if err != nil {
-		c.FailAt(at, err)
-	}
+	c.FailAtOnError(at, claim(c, g, &o))
 }
 
 // claimer returns the consumer args[3], creating it if necessary.
@@ -191,13 +185,7 @@ func xautoclaim(c *command.Ctx) {
 		return
 	}
 	at := len(c.Out.Buf)
-	err := autoclaim(c, g, &o)
-	if err == nil {
-		err = g.Save()
-	}
-	if err != nil {
-		c.FailAt(at, err)
-	}
+	c.FailAtOnError(at, autoclaim(c, g, &o))
 }
 
 func autoclaim(c *command.Ctx, g *types.Group, o *autoclaimArgs) error {

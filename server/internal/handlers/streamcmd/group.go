@@ -88,10 +88,7 @@ func xgroupCreate(c *command.Ctx) {
 		err = s.Create(0)
 	}
 	if err == nil {
-		var g *types.Group
-		if g, err = s.CreateGroup(c.Args[3], last, min(o.read, int64(s.Added()))); err == nil {
-			err = g.Save()
-		}
+		_, err = s.CreateGroup(c.Args[3], last, min(o.read, int64(s.Added())))
 	}
 	if err == nil {
 		c.Emit(engine.EventStream, "xgroup-create", 2)
@@ -119,12 +116,9 @@ func xgroupSetid(c *command.Ctx) {
 			return
 		}
 	}
-	g.LastID, g.Read = last, min(o.read, int64(s.Added()))
-	err := g.Save()
-	if err == nil {
-		c.Emit(engine.EventStream, "xgroup-setid", 2)
-	}
-	c.ReplyOK(err)
+	g.SetLastID(last, min(o.read, int64(s.Added())))
+	c.Emit(engine.EventStream, "xgroup-setid", 2)
+	c.Out.OK()
 }
 
 func xgroupDestroy(c *command.Ctx) {
@@ -137,12 +131,7 @@ func xgroupDestroy(c *command.Ctx) {
 		return
 	}
 	if g != nil {
-		err := g.Destroy()
-		if err == nil {
-			err = s.Save()
-		}
-		if err != nil {
-			c.Fail(err)
+		if !c.Succeeded(g.Destroy()) {
 			return
 		}
 		c.Emit(engine.EventStream, "xgroup-destroy", 2)
@@ -156,9 +145,6 @@ func xgroupCreateconsumer(c *command.Ctx) {
 		return
 	}
 	_, created, err := g.CreateConsumer(c.Args[4])
-	if err == nil && created {
-		err = g.Save()
-	}
 	if err != nil {
 		c.Fail(err)
 		return
@@ -181,9 +167,7 @@ func xgroupDelconsumer(c *command.Ctx) {
 	}
 	if err == nil && consumer != nil {
 		pending = consumer.Pending()
-		if err = g.DeleteConsumer(consumer); err == nil {
-			err = g.Save()
-		}
+		err = g.DeleteConsumer(consumer)
 	}
 	if err != nil {
 		c.Fail(err)
@@ -229,14 +213,7 @@ func xack(c *command.Ctx) {
 		return
 	}
 	n, err := g.Acknowledge(ids)
-	if err == nil && n > 0 {
-		err = g.Save()
-	}
-	if err != nil {
-		c.Fail(err)
-		return
-	}
-	c.Out.Int(int64(n))
+	c.ReplyInt(int64(n), err)
 }
 
 // pendingArgs are the arguments of the extended form of XPENDING.

@@ -55,10 +55,7 @@ func replyIfDuplicate(c *command.Ctx, s *types.Stream, o *addOptions) bool {
 		id, ok, err = idmp.Find(types.NewIdempotencyKey(o.producer, rdb.AutoID(c.Args[o.fields:])), c.Txn.Now())
 	}
 	if ok {
-		idmp.Repeated++
-		if err = idmp.Save(); err == nil {
-			err = s.Save()
-		}
+		idmp.CountRepeat()
 	}
 	switch {
 	case err != nil:
@@ -69,14 +66,6 @@ func replyIfDuplicate(c *command.Ctx, s *types.Stream, o *addOptions) bool {
 		return false
 	}
 	return true
-}
-
-// recordKey records that the entry id was added with the idempotency key at the given time.
-func recordKey(idmp *types.IdempotencyTable, idmpKey types.IdempotencyKey, id types.StreamID, at int64) error {
-	if err := idmp.Add(idmpKey, id, at); err != nil {
-		return err
-	}
-	return idmp.Save()
 }
 
 func xcfgset(c *command.Ctx) {
@@ -133,13 +122,7 @@ func setKeyLimits(s *types.Stream, seconds, maxSize uint64) error {
 	if maxSize == 0 {
 		maxSize = idmp.Most
 	}
-	if err := idmp.SetLimits(seconds, maxSize); err != nil {
-		return err
-	}
-	if err := idmp.Save(); err != nil {
-		return err
-	}
-	return s.Save()
+	return idmp.SetLimits(seconds, maxSize)
 }
 
 // xidmprecord records the idempotency key of an existing entry. Redis writes this command to
@@ -182,10 +165,7 @@ func xidmprecord(c *command.Ctx) {
 	case err != nil:
 		c.Fail(err)
 	case !ok:
-		if err = recordKey(idmp, idmpKey, id, min(now, int64(min(id.Ms, 1<<62)))); err == nil {
-			err = s.Save()
-		}
-		c.ReplyOK(err)
+		c.ReplyOK(idmp.Add(idmpKey, id, min(now, int64(min(id.Ms, 1<<62)))))
 	case known == id:
 		c.Out.OK()
 	default:

@@ -93,8 +93,5 @@ func release(g *types.Group, o *nackArgs, count func(was uint64) uint64) (n int6
 			n++
 		}
 	}
-	if n == 0 {
-		return 0, nil
-	}
-	return n, g.Save()
+	return n, nil
 }

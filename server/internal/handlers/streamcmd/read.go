@@ -325,13 +325,13 @@ func readGroup(c *command.Ctx, r *streamRead, key int, from streamFrom) (got boo
 	if created {
 		c.Emit(engine.EventStream, "xgroup-createconsumer", key)
 	}
-	if now := c.Txn.Now(); consumer.Seen != now {
-		g.SetTimes(consumer, now, consumer.Active)
-	}
 	got = !from.new || g.Undelivered()
 	claims := from.new && r.claims
 	if !got && !claims && c.Waits() && !created {
 		return false, nil // the seen time was updated when it first blocked
+	}
+	if now := c.Txn.Now(); consumer.Seen != now {
+		g.SetTimes(consumer, now, consumer.Active)
 	}
 	if got || claims {
 		streamName(c, key)
@@ -347,7 +347,7 @@ func readGroup(c *command.Ctx, r *streamRead, key int, from streamFrom) (got boo
 		}
 		c.InsertHeader(at, '*', n)
 	}
-	return got, g.Save()
+	return got, nil
 }
 
 // history writes a consumer's pending entries after an ID.

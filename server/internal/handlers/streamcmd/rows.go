@@ -375,6 +375,14 @@ var streamCommands = []*command.Command{
 		History: [][2]string{{"6.2.0", "Added exclusive ranges."}},
 	},
 	{
+		Name: "cairn.xrepair", Arity: 2, Flags: command.Write | command.NoWakeup, Run: xrepair,
+		Group: "stream", Since: "1.0.0", Complexity: "O(N) where N is the number of entries, including pending ones",
+		Categories: []string{"stream"},
+		Summary:    "Verifies a stream, and rebuilds its nodes from its entries if they are corrupt.",
+		Keys:       []command.KeySpec{{Flags: []string{"RW", "update"}, BeginIndex: 1, Step: 1}},
+		Args:       []arg.Doc{arg.Key("key", 0)},
+	},
+	{
 		Name: "xsetid", Arity: -3, Flags: command.Write | command.DenyOOM | command.Fast | command.NoWakeup, Run: xsetid,
 		Group: "stream", Since: "5.0.0", Complexity: "O(1)",
 		Categories: []string{"stream"},

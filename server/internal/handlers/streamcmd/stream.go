@@ -341,9 +341,6 @@ func xadd(c *command.Ctx) {
 	if err == nil && o.trims {
 		trimmed, err = s.Trim(o.trim)
 	}
-	if err == nil {
-		err = s.Save()
-	}
 	if err != nil {
 		c.Fail(err)
 		return
@@ -384,7 +381,7 @@ func add(c *command.Ctx, s *types.Stream, o *addOptions) (id types.StreamID, err
 			return id, err
 		}
 	}
-	return id, recordKey(o.idmp, o.idmpKey, id, c.Txn.Now())
+	return id, o.idmp.Add(o.idmpKey, id, c.Txn.Now())
 }
 
 func xtrim(c *command.Ctx) {
@@ -397,9 +394,6 @@ func xtrim(c *command.Ctx) {
 		return
 	}
 	removed, err := s.Trim(o.trim)
-	if err == nil && removed > 0 {
-		err = s.Save()
-	}
 	if err != nil {
 		c.Fail(err)
 		return
@@ -430,9 +424,6 @@ func xdel(c *command.Ctx) {
 		return
 	}
 	n, err := s.Delete(ids)
-	if err == nil && n > 0 {
-		err = s.Save()
-	}
 	if err != nil {
 		c.Fail(err)
 		return
@@ -536,8 +527,8 @@ func setIDs(c *command.Ctx, s *types.Stream, last, maxDeleted types.StreamID, ad
 	}
 	lowered := uint64(added) < s.Added()
 	s.SetIDs(last, maxDeleted, uint64(added))
-	err := s.Save()
-	if err == nil && lowered {
+	var err error
+	if lowered {
 		err = limitEntriesRead(s)
 	}
 	if err == nil {
@@ -550,21 +541,24 @@ func setIDs(c *command.Ctx, s *types.Stream, last, maxDeleted types.StreamID, ad
 // its lag cannot be negative.
 func limitEntriesRead(s *types.Stream) error {
 	added := int64(s.Added())
-	var ahead []*types.Group
-	err := s.EachGroup(func(g *types.Group) bool {
+	return s.EachGroup(func(g *types.Group) bool {
 		if g.Read > added {
-			ahead = append(ahead, g)
+			g.SetLastID(g.LastID, added)
 		}
 		return true
 	})
-	if err != nil {
-		return err
-	}
-	for _, g := range ahead {
-		g.Read = added
-		if err := g.Save(); err != nil {
-			return err
+}
+
+// xrepair replies with 1 if it has rebuilt the stream's nodes, and with 0 if they were consistent.
+func xrepair(c *command.Ctx) {
+	s, ok := openStream(c, 1)
+	switch {
+	case !ok:
+	case !s.Exists():
+		c.Out.Error(resp.ErrNoKey)
+	default:
+		if repaired, err := s.Repair(); c.Succeeded(err) {
+			c.ReplyBool(repaired)
 		}
 	}
-	return nil
 }

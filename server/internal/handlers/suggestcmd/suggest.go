@@ -96,12 +96,8 @@ func add(c *command.Ctx) {
 	}
 	s.Score = float32(score)
 	d, err := suggest.Open(c.Txn, c.Key(1))
-	stored := false
 	if err == nil {
-		stored, err = d.Add(s, increment)
-	}
-	if err == nil && stored {
-		err = d.Save()
+		_, err = d.Add(s, increment)
 	}
 	if err != nil {
 		fail(c, err)
@@ -115,9 +111,6 @@ func del(c *command.Ctx) {
 	found := false
 	if err == nil {
 		found, err = d.Delete(c.Args[2])
-	}
-	if found && err == nil {
-		err = d.Save()
 	}
 	if err != nil {
 		c.Fail(err)

@@ -106,13 +106,10 @@ func vadd(c *command.Ctx) {
 	if err == nil {
 		added, err = s.Add(r.name, r.vector, r.attributes)
 	}
-	saveAndReply(c, s, true, added, err)
+	replyBool(c, added, err)
 }
 
-func saveAndReply(c *command.Ctx, s *vectorset.Set, changed, reply bool, err error) {
-	if err == nil && changed {
-		err = s.Save()
-	}
+func replyBool(c *command.Ctx, reply bool, err error) {
 	if err != nil {
 		fail(c, err)
 		return
@@ -123,13 +120,13 @@ func saveAndReply(c *command.Ctx, s *vectorset.Set, changed, reply bool, err err
 func vrem(c *command.Ctx) {
 	if s, ok := openToWrite(c); ok {
 		found, err := s.Remove(c.Args[2])
-		saveAndReply(c, s, found, found, err)
+		replyBool(c, found, err)
 	}
 }
 
 func vsetattr(c *command.Ctx) {
 	if s, ok := open(c); ok {
 		found, err := s.SetAttributes(c.Args[2], c.Args[3])
-		saveAndReply(c, s, found, found, err)
+		replyBool(c, found, err)
 	}
 }
