@@ -109,9 +109,6 @@ func (c *Cluster) listeners() topology.Listeners {
 // assemble creates the components.
 func (c *Cluster) assemble(formerAddr string) {
 	o := &c.o
-	// All nodes must agree on the lease duration, so it does not change when the settings change at
-	// runtime.
-	leaseDuration := o.Settings.NodeTimeout
 	c.lease = role.NewLease(o.Clock)
 	c.peers = peers.New(peers.Options{
 		Table: c.table, Tasks: c.tasks, Bus: c.bus, Network: o.Network, FormerAddr: formerAddr,
@@ -122,7 +119,7 @@ func (c *Cluster) assemble(formerAddr string) {
 	c.marks = newMarkReplicator(e, c.peers.Calls(kindMarks, kindShard), c.AwaitedReplicas)
 	c.logCalls = c.peers.Calls(kindLogs, kindShard)
 	c.role = role.NewKeeper(role.Options{
-		Table: c.table, Lease: c.lease, Group: c.group, Grouped: o.GroupDir != "", LeaseDuration: leaseDuration, Logger: c.log,
+		Table: c.table, Lease: c.lease, Group: c.group, Grouped: o.GroupDir != "", LeaseDuration: o.Settings.NodeTimeout, Logger: c.log,
 		HasMarks: c.marks.hasOpenSlots, AskLog: c.logCalls.Call, Flush: c.peers.Flush,
 	})
 	c.founder = &founder{env: e, group: c.group, role: c.role}
@@ -137,7 +134,7 @@ func (c *Cluster) assemble(formerAddr string) {
 
 	c.group.learned = c.pending.finishArrived
 	c.group.options = epoch.Options{
-		Dir: o.GroupDir, Lease: leaseDuration, Offer: c.role.Offer, OnLease: c.role.Wake, Survey: c.peers.Survey,
+		Dir: o.GroupDir, Offer: c.role.Offer, OnLease: c.role.Wake, Survey: c.peers.Survey,
 		Clock: o.Clock, FS: o.FS, OpenStore: o.OpenRaftStore, Logger: c.log,
 	}
 }
@@ -207,6 +204,9 @@ func (c *Cluster) Configure(s Settings) error {
 	t.UpdateHealth(c.table.Now())
 	err := c.table.Publish()
 	c.table.Unlock()
+	if g := c.lease.Group(); g != nil {
+		g.SetLease(s.NodeTimeout)
+	}
 	if restartGossip {
 		c.peers.StopGossip()
 		err = errors.Join(err, c.peers.StartGossip())

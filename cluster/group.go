@@ -73,6 +73,7 @@ func (c *groupClient) open() error {
 		c.lease.Fence() // even before this node has found the Raft group's table
 	}
 	o.Self, o.Lost, o.Dialer = own.ID, own.Lost, groupDialer{c.channel}
+	o.Lease = c.nodeTimeout()
 	o.Seen = func() uint64 { return c.table.View().CurrentEpoch() }
 	if own.Unclean {
 		o.UncleanEpoch = math.MaxUint64 // no lease under any epoch until the node has made an offer
@@ -186,7 +187,11 @@ func (c *groupClient) Propose(ctx context.Context, r epoch.Request) (epoch.Resul
 
 // proposeContext returns the context for a proposal that blocks a command.
 func (c *groupClient) proposeContext() (context.Context, context.CancelFunc) {
-	return context.WithTimeout(c.tasks.WaitContext(), proposeTimeout+2*c.options.Lease)
+	return context.WithTimeout(c.tasks.WaitContext(), proposeTimeout+2*c.nodeTimeout())
+}
+
+func (c *groupClient) nodeTimeout() time.Duration {
+	return shared.Locked(c.table, (*topology.Table).Settings).NodeTimeout
 }
 
 // ProposeInBackground submits a request as inBackground does.

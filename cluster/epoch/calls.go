@@ -193,7 +193,10 @@ func (g *Group) renew(r Renewal) Promise {
 	if m == nil || r.Generation < g.latestGeneration(r.Cluster) || g.disputes(m, r.table) {
 		return Promise{}
 	}
-	return m.renew(g.o.Clock.Now(), r)
+	if now := g.o.Clock.Now(); g.mayPromise(now, r.Lease) {
+		return m.renew(now, r)
+	}
+	return Promise{}
 }
 
 func (g *Group) answerAgree(d *decoder) []byte {

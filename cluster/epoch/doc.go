@@ -97,8 +97,11 @@
 //
 // The argument does not cover a clock that stops while the process keeps running (a frozen VM
 // guest), a process that pauses for longer than the L/10 margin between its last lease check and
-// its reply, or the risks of Recover. All nodes must use the same L. lease_sim_test.go simulates
-// all of this.
+// its reply, or the risks of Recover. lease_sim_test.go simulates all of this.
+//
+// Nodes may use different values of L, and change them at any time. A promise lasts as long as its
+// renewal requests. In the quiet period and in the leader's waits, L is the longest lease that may
+// still be valid (longest.go).
 //
 // # Removing voters in quick succession
 //

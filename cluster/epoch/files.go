@@ -19,7 +19,8 @@ import (
 
 // Small files, each ending in its CRC-32C, are stored next to the member's directory: the
 // identity, the Paxos state (ballot.go), the latest table that this node received
-// (saved_table.go), and the generation that has superseded it (superseded.go).
+// (saved_table.go), the generation that has superseded it (superseded.go), and the longest lease
+// that it has promised (longest.go).
 
 const (
 	identityFile      = "identity"
@@ -38,7 +39,9 @@ const (
 // on the formation of one does not count.
 func Joined(files vfs.FS, dir string) bool {
 	names, _ := files.List(dir) // a missing directory is empty
-	return slices.ContainsFunc(names, func(name string) bool { return !strings.HasPrefix(name, ballotFile) })
+	return slices.ContainsFunc(names, func(name string) bool {
+		return !strings.HasPrefix(name, ballotFile) && !strings.HasPrefix(name, longestFile)
+	})
 }
 
 // stateDir is a Group's directory.
@@ -150,7 +153,7 @@ func (d stateDir) remove(name string) error {
 func (d stateDir) removeOthers(keep identity) error {
 	names, _ := d.fs.List(d.path) // the next call deletes whatever this one misses
 	for _, name := range names {
-		if strings.HasPrefix(name, memberPrefix) && name != memberName(keep) {
+		if strings.HasPrefix(name, memberPrefix) && name != memberName(keep) && name != longestFile {
 			if err := d.fs.RemoveAll(d.join(name)); err != nil {
 				return err
 			}

@@ -95,26 +95,22 @@ func TestPromiseIsNotShortened(t *testing.T) {
 func TestChangePacer(t *testing.T) {
 	t.Parallel()
 	var p changePacer
-	const lease = time.Second
-	at := func(term uint64, now time.Duration, want bool) {
+	begin := func(term uint64, now, wantSince time.Duration, wantSettled bool) {
 		t.Helper()
-		ok, early := p.begin(term, now, lease)
-		if got := ok && !early; got != want {
-			t.Errorf("term %d at %v: %v", term, now, got)
-		}
-		if early {
-			p.end(0)
+		if since, settled, ok := p.begin(term, now); !ok || since != wantSince || settled != wantSettled {
+			t.Errorf("term %d at %v: got %v, %v, %v, want %v, %v", term, now, since, settled, ok, wantSince, wantSettled)
 		}
 	}
-	at(1, 0, false) // the leader's earlier entries have just been committed
-	at(1, lease, true)
-	at(1, 2*lease, false) // a change is in progress
-	p.end(3 * lease)
-	at(1, 3*lease-1, false)
-	at(2, 3*lease, false)
-	at(2, 4*lease, true)
-	p.end(0) // nothing was changed
-	at(2, 4*lease, true)
+	begin(1, 1, 1, false) // the leader's earlier entries have just been committed
+	if _, _, ok := p.begin(1, 2); ok {
+		t.Error("two changes are in progress")
+	}
+	p.end(2, true, false) // nothing was changed
+	begin(1, 3, 1, true)
+	p.end(4, true, true)
+	begin(1, 5, 4, false)
+	p.end(6, true, false)
+	begin(2, 7, 7, false)
 }
 
 // TestDeletedLogIsLost checks that a node with an identity file but no log has no member.

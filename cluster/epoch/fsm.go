@@ -43,8 +43,9 @@ func newFSM(c Clock, lease time.Duration, publish func(*Table)) *fsm {
 	f.table.Store(empty())
 	f.unassignedAt.Store(int64(c.Now()))
 	f.changed = c.Now() - lease
-	f.replaced.Store(int64(f.changed)) // log replay or Restore updates this if needed
-	f.removedEarly.Store(int64(f.changed))
+	for _, at := range []*atomic.Int64{&f.replaced, &f.removed, &f.removedEarly} {
+		at.Store(int64(c.Now() - maxLease)) // log replay or Restore updates this if needed
+	}
 	return f
 }
 
@@ -80,8 +81,11 @@ func (f *fsm) StoreConfiguration(index uint64, c raft.Configuration) {
 		}
 	}
 	t, now := f.table.Load(), f.clock.Now()
-	if len(voters) < len(t.Voters) && now-f.changed < f.lease {
-		f.removedEarly.Store(int64(now))
+	if len(voters) < len(t.Voters) {
+		f.removed.Store(int64(now))
+		if now-f.changed < f.lease {
+			f.removedEarly.Store(int64(now))
+		}
 	}
 	f.changed = now
 	f.set(configure(t, index, voters))
@@ -116,7 +120,7 @@ func (f *fsm) Restore(rc io.ReadCloser) error {
 		return err
 	}
 	f.changed = f.clock.Now()
-	for _, at := range []*atomic.Int64{&f.unassignedAt, &f.replaced, &f.removedEarly} {
+	for _, at := range []*atomic.Int64{&f.unassignedAt, &f.replaced, &f.removed, &f.removedEarly} {
 		at.Store(int64(f.changed))
 	}
 	f.set(t)

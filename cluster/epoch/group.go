@@ -26,8 +26,8 @@ type Options struct {
 	Dir    string
 	Self   slotmap.NodeID
 	Dialer Dialer
-	// Lease is the lease duration, counted from a primary's last renewal (cluster-node-timeout). It
-	// must be the same on all nodes.
+	// Lease is the initial duration of this node's leases, counted from its last renewal
+	// (cluster-node-timeout). See Group.SetLease.
 	Lease time.Duration
 	// Election is Raft's election timeout. The default is a third of Lease, clamped to between 300
 	// ms and 1 s.
@@ -97,6 +97,8 @@ type Group struct {
 	wg         sync.WaitGroup
 	peers      *peers
 	lease      *leaseKeeper
+	duration   atomic.Int64 // see Lease
+	longest    longestLease
 	table      atomic.Pointer[Table]
 	view       atomic.Pointer[View]
 	placedAt   atomic.Int64  // see settling
@@ -148,6 +150,8 @@ func Open(o Options) (*Group, error) {
 	g := &Group{o: o, dir: newStateDir(o.FS, o.Dir), wakeLead: make(chan struct{}, 1), wakeRepair: make(chan struct{}, 1)}
 	g.ctx, g.cancel = context.WithCancel(context.Background())
 	g.peers = newPeers(g.ctx, o.Dialer)
+	g.duration.Store(int64(min(o.Lease, maxLease)))
+	g.loadLongestLease()
 	g.loadTable()
 	g.loadSuccessor()
 	g.view.Store(&View{})
@@ -168,6 +172,7 @@ func Open(o Options) (*Group, error) {
 	g.wg.Go(g.lead)
 	g.wg.Go(g.repair)
 	g.wg.Go(g.audit)
+	g.wg.Go(g.maintainLongestLease)
 	g.wg.Go(g.lease.run)
 	g.wg.Go(g.lease.runSurveys)
 	return g, nil
@@ -298,7 +303,7 @@ func (g *Group) enter(id identity) error {
 			return err
 		}
 	}
-	left, err := g.dir.takePromises(id, g.o.Lease, g.o.Clock.Now())
+	left, err := g.dir.takePromises(id, g.Lease(), g.o.Clock.Now())
 	if err != nil {
 		return err
 	}
@@ -311,9 +316,11 @@ func (g *Group) enter(id identity) error {
 	// A voter of a new generation is never fresh: the leases promised by the previous generation
 	// must expire first. See also Voter.invited.
 	m.voter.Fresh = errors.Is(statErr, fs.ErrNotExist) && id.generation == 0
+	m.voter.lease, m.voter.quiet = g.Lease(), g.longestLease()
 	if left != nil && statErr == nil {
 		m.voter = left
 	}
+	_ = g.saveLongestLease() // ahead of the first renewal, which retries
 	if g.tableLost {
 		m.skipReplay()
 	}
@@ -598,5 +605,5 @@ func (g *Group) forgetMember() error {
 	if err := g.dir.remove(identityFile); err != nil {
 		return err
 	}
-	return g.dir.removeOthers(identity{})
+	return errors.Join(g.removeLongestLease(), g.dir.removeOthers(identity{}))
 }

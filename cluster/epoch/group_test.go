@@ -503,7 +503,8 @@ func TestRenewalInterval(t *testing.T) {
 		{time.Second, 3, 50 * time.Millisecond},
 		{100 * time.Millisecond, 9, 10 * time.Millisecond},
 	} {
-		k := &leaseKeeper{g: &Group{o: Options{Lease: c.lease}}, holder: NewHolder(nid(0), c.lease, 1)}
+		k := &leaseKeeper{g: new(Group), holder: NewHolder(nid(0), c.lease, 1)}
+		k.g.duration.Store(int64(c.lease))
 		if got := k.interval(0, c.tries); got != c.want {
 			t.Errorf("after %d attempts with a lease of %v: got %v, want %v", c.tries, c.lease, got, c.want)
 		}

@@ -79,7 +79,7 @@ func (g *Group) replaceDead(m *member, running *failoverSet) (found bool) {
 func (g *Group) repair() {
 	loggedTerm := uint64(0)
 	// Consecutive configuration changes are one lease apart.
-	pause := max(tick, min(idleInterval, g.o.Lease/5))
+	pause := max(tick, min(idleInterval, g.Lease()/5))
 	g.runLoop(g.wakeRepair, func() time.Duration {
 		m := g.member()
 		g.saveSuccessor()
@@ -109,7 +109,7 @@ func (g *Group) repair() {
 func (g *Group) leaveObsoleteGroup(m *member) {
 	into, t := m.fsm.table.Load().YieldedTo, g.Table()
 	outdated := t.Cluster == m.id.cluster && t.Generation > m.id.generation || g.latestGeneration(m.id.cluster) > m.id.generation
-	abandoned := t.Formed() && t.Cluster != m.id.cluster && g.o.Clock.Now()-m.openedAt > g.o.Lease && m.abandoned()
+	abandoned := t.Formed() && t.Cluster != m.id.cluster && g.o.Clock.Now()-m.openedAt > g.Lease() && m.abandoned()
 	if !outdated && !abandoned && (into == "" || t.Cluster != into) {
 		return
 	}

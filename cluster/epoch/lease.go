@@ -1,6 +1,7 @@
 package epoch
 
 import (
+	"maps"
 	"math"
 	"slices"
 	"time"
@@ -19,7 +20,7 @@ type Renewal struct {
 	Node           slotmap.NodeID
 	// Epoch is the epoch of the node's grant as primary.
 	Epoch uint64
-	// Lease is the node's configured lease duration.
+	// Lease is the duration for which the node requests the lease.
 	Lease time.Duration
 
 	table stamp // of the node's table
@@ -27,7 +28,7 @@ type Renewal struct {
 
 // Promise is a voter's response to a Renewal.
 type Promise struct {
-	// Granted is set if the voter will let no other node hold the lease for a full lease duration
+	// Granted is set if the voter will let no other node hold the lease for the requested duration
 	// from now.
 	Granted bool
 	// Index is the last index in the voter's log. The promise counts once the holder's table has
@@ -53,7 +54,7 @@ type Holder struct {
 	lease   time.Duration
 	session uint64
 	round   uint64
-	sent    map[uint64]time.Duration // send times of the rounds within the last lease duration
+	expires map[uint64]time.Duration // when the lease from each recent round would expire
 	table   *Table
 	shard   *Shard // nil if there is no lease to hold
 	acks    map[slotmap.NodeID]*ack
@@ -67,12 +68,12 @@ type Holder struct {
 	lost bool
 }
 
-// ack records one voter's promises. sent is the send time of the last renewal that counts. next is
-// the send time of a later renewal, which counts once the table reaches index.
+// ack records one voter's promises. until is the expiry time of the last renewal that counts. next
+// is that of a later renewal, which counts once the table reaches index.
 type ack struct {
-	sent, next time.Duration
-	index      uint64
-	counts     bool
+	until, next time.Duration
+	index       uint64
+	counts      bool
 }
 
 // NewHolder returns the Holder for a node that has just started. session must be random.
@@ -98,7 +99,7 @@ func (h *Holder) Learn(t *Table) {
 }
 
 func (h *Holder) drop() {
-	h.sent = make(map[uint64]time.Duration)
+	h.expires = make(map[uint64]time.Duration)
 	h.acks = make(map[slotmap.NodeID]*ack)
 	h.until = 0
 }
@@ -109,13 +110,9 @@ func (h *Holder) Begin(now time.Duration) (Renewal, bool) {
 	if h.shard == nil {
 		return Renewal{}, false
 	}
-	for r, at := range h.sent {
-		if now-at > h.lease {
-			delete(h.sent, r)
-		}
-	}
+	maps.DeleteFunc(h.expires, func(_ uint64, at time.Duration) bool { return at < now })
 	h.round++
-	h.sent[h.round] = now
+	h.expires[h.round] = now + h.lease*serveTenths/10
 	return h.renewal(), true
 }
 
@@ -128,7 +125,7 @@ func (h *Holder) renewal() Renewal {
 
 // Answered records a voter's promise for a round. Late, duplicate and lost responses are harmless.
 func (h *Holder) Answered(voter slotmap.NodeID, round uint64, p Promise) {
-	sent, ok := h.sent[round]
+	expires, ok := h.expires[round]
 	if !ok || !p.Granted {
 		return
 	}
@@ -137,33 +134,33 @@ func (h *Holder) Answered(voter slotmap.NodeID, round uint64, p Promise) {
 		a = &ack{}
 		h.acks[voter] = a
 	}
-	if sent > a.next || a.index == 0 {
-		a.next, a.index = sent, p.Index
+	if expires > a.next || a.index == 0 {
+		a.next, a.index = expires, p.Index
 	}
 	h.extend()
 }
 
 // extend advances the lease to the latest time that a quorum has promised.
 func (h *Holder) extend() {
-	var sent []time.Duration
+	var promised []time.Duration
 	for _, v := range h.table.Voters {
 		a := h.acks[v]
 		if a == nil {
 			continue
 		}
 		if a.index <= h.table.Version {
-			a.sent, a.counts = a.next, true
+			a.until, a.counts = a.next, true
 		}
 		if a.counts {
-			sent = append(sent, a.sent)
+			promised = append(promised, a.until)
 		}
 	}
 	need := majority(len(h.table.Voters))
-	if h.shard == nil || need == 0 || len(sent) < need {
+	if h.shard == nil || need == 0 || len(promised) < need {
 		return
 	}
-	slices.Sort(sent)
-	h.until = max(h.until, sent[len(sent)-need]+h.lease*serveTenths/10)
+	slices.Sort(promised)
+	h.until = max(h.until, promised[len(promised)-need])
 }
 
 // Until returns the lease's expiry time. The lease is valid strictly before it.
@@ -210,7 +207,7 @@ func majority(n int) int {
 }
 
 // Voter is the voter's side of all leases. A voter that may have forgotten its promises grants
-// nothing for a full lease after it starts (the quiet period).
+// nothing after it starts until the longest of them has expired (the quiet period).
 type Voter struct {
 	// Fresh is set in the first run of this voter's log, which needs no quiet period.
 	//
@@ -238,6 +235,7 @@ type Voter struct {
 	adopted *adopted
 	lease   time.Duration
 	start   time.Duration
+	quiet   time.Duration // the length of the quiet period
 	held    map[ShardID]held
 }
 
@@ -253,7 +251,7 @@ type held struct {
 
 // NewVoter returns a Voter that has just started.
 func NewVoter(lease, now time.Duration) *Voter {
-	return &Voter{lease: lease, start: now, held: make(map[ShardID]held)}
+	return &Voter{lease: lease, start: now, quiet: lease, held: make(map[ShardID]held)}
 }
 
 // Renew handles a renewal. t is the voter's own table, and index is the last index in its log.
@@ -265,7 +263,7 @@ func (v *Voter) Renew(now time.Duration, t *Table, index uint64, r Renewal) Prom
 		return refused
 	case s == nil || s.Primary != r.Node || s.Epoch != r.Epoch:
 		return refused
-	case !v.Fresh && !v.invited && now < v.start+max(v.lease, r.Lease) || r.Lease > maxLease:
+	case v.QuietLeft(now) > 0 || r.Lease > maxLease:
 		return refused
 	}
 	h := v.held[r.Shard]
@@ -279,7 +277,7 @@ func (v *Voter) Renew(now time.Duration, t *Table, index uint64, r Renewal) Prom
 	case h.node == r.Node && h.session == r.Session && r.Round < h.round:
 		return refused // superseded by a later renewal or release
 	}
-	until := now + max(v.lease, r.Lease)
+	until := now + r.Lease
 	if h.node == r.Node {
 		// Never shorten a promise, however late this renewal is processed.
 		until = max(until, h.until)
@@ -295,14 +293,14 @@ func (v *Voter) QuietLeft(now time.Duration) time.Duration {
 	if v.Fresh || v.invited {
 		return 0
 	}
-	return max(0, v.start+v.lease-now)
+	return max(0, v.start+v.quiet-now)
 }
 
 // dependsOnFresh reports whether this voter's obligations still depend on Fresh. They do until a
 // full lease and foundingGrace have both passed since the voter started and applied its first
 // table.
 func (v *Voter) dependsOnFresh(now time.Duration) bool {
-	return v.Fresh && (v.adopted == nil || now < max(v.start, v.adopted.at)+max(v.lease, foundingGrace))
+	return v.Fresh && (v.adopted == nil || now < max(v.start, v.adopted.at)+max(v.quiet, foundingGrace))
 }
 
 // retire stops this voter from making any further promises.
@@ -332,9 +330,9 @@ func (v *Voter) Release(r Renewal) {
 // long to wait.
 func (v *Voter) Agree(now time.Duration, shard ShardID, epoch uint64) (wait time.Duration) {
 	h := v.held[shard]
-	since := v.start + v.lease
+	since := v.start + v.quiet
 	if v.Fresh && h.epoch != epoch {
-		since = v.start + max(v.lease, foundingGrace)
+		since = v.start + max(v.quiet, foundingGrace)
 	}
 	if v.adopted != nil && (v.Fresh || v.adopted.recent) && h.epoch != epoch {
 		since = max(since, v.adopted.at+foundingGrace)

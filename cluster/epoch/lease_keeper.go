@@ -29,14 +29,32 @@ type leaseKeeper struct {
 }
 
 func newLeaseKeeper(g *Group) *leaseKeeper {
-	k := &leaseKeeper{g: g, renewNow: make(chan struct{}, 1), holder: NewHolder(g.o.Self, g.o.Lease, rand.Uint64())}
+	k := &leaseKeeper{g: g, renewNow: make(chan struct{}, 1), holder: NewHolder(g.o.Self, g.Lease(), rand.Uint64())}
 	k.surveyNow, k.slow = make(chan struct{}, 1), make(map[slotmap.NodeID]time.Duration)
 	if s := g.Table().ShardOf(g.o.Self); s != nil {
-		k.heldEpoch, k.returningUntil = s.Epoch, g.o.Clock.Now()+g.o.Lease
+		k.heldEpoch, k.returningUntil = s.Epoch, g.o.Clock.Now()+g.Lease()
 	}
 	k.holder.SetUncleanEpoch(g.o.UncleanEpoch)
 	k.holder.SetDataLost(g.o.Lost)
 	return k
+}
+
+// Lease returns the duration for which this node requests its leases.
+func (g *Group) Lease() time.Duration { return time.Duration(g.duration.Load()) }
+
+// SetLease changes the duration of this node's future leases. Leases stay exclusive whatever
+// durations the nodes use; see longest.go.
+func (g *Group) SetLease(lease time.Duration) {
+	lease = min(lease, maxLease)
+	if g.duration.Swap(int64(lease)) == int64(lease) {
+		return
+	}
+	g.lease.change(func(h *Holder) { h.lease = g.Lease() })
+	if m := g.member(); m != nil {
+		m.voterMu.Lock()
+		defer m.voterMu.Unlock()
+		m.voter.lease = g.Lease()
+	}
 }
 
 // Serving reports whether this node holds a valid lease as a primary. It takes no locks. Call it
@@ -58,10 +76,10 @@ func (g *Group) LeaseLeft() time.Duration {
 // that the voters are out of their quiet periods, and so could also grant the lease to another
 // node.
 func (g *Group) Renewed(ctx context.Context) error {
-	want := int64(g.o.Clock.Now() + g.o.Lease*serveTenths/10)
+	want := int64(g.o.Clock.Now() + g.Lease()*serveTenths/10)
 	poll := time.NewTicker(firstRenewInterval)
 	defer poll.Stop()
-	ask := time.NewTicker(g.o.Lease / 20) // each tick sends a message to every voter
+	ask := time.NewTicker(g.Lease() / 20) // each tick sends a message to every voter
 	defer ask.Stop()
 	g.lease.renew()
 	for g.lease.until.Load() < want {
@@ -98,7 +116,7 @@ func (g *Group) ReleaseLease(ctx context.Context) {
 func (g *Group) broadcastRelease(ctx context.Context, voters []slotmap.NodeID, r Renewal) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	ctx, cancel := context.WithTimeout(ctx, g.o.Lease/3)
+	ctx, cancel := context.WithTimeout(ctx, g.Lease()/3)
 	defer cancel()
 	acked := make(chan bool, len(voters))
 	for _, v := range voters {
@@ -215,7 +233,7 @@ func (k *leaseKeeper) run() {
 				due = now + k.interval(now, tries)
 				tries++
 			} else {
-				due = now + k.g.o.Lease
+				due = now + k.g.Lease()
 			}
 		}
 		k.publish()
@@ -243,9 +261,9 @@ const firstRenewInterval = 10 * time.Millisecond
 // interval returns the time until the next renewal. Without a lease it starts short and backs off.
 func (k *leaseKeeper) interval(now time.Duration, tries int) time.Duration {
 	if now < k.holder.Until() {
-		return k.g.o.Lease / 3
+		return k.g.Lease() / 3
 	}
-	return min(max(k.g.o.Lease/20, firstRenewInterval), firstRenewInterval<<min(tries, 10))
+	return min(max(k.g.Lease()/20, firstRenewInterval), firstRenewInterval<<min(tries, 10))
 }
 
 func (k *leaseKeeper) send(wg *sync.WaitGroup, voters []slotmap.NodeID, r Renewal) {
@@ -274,7 +292,7 @@ func (k *leaseKeeper) send(wg *sync.WaitGroup, voters []slotmap.NodeID, r Renewa
 func (k *leaseKeeper) timeout(voter slotmap.NodeID) time.Duration {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return max(k.g.o.Lease/3, k.slow[voter])
+	return max(k.g.Lease()/3, k.slow[voter])
 }
 
 // adapt sets a voter's timeout from the duration of a call. With a fixed timeout, a primary behind
@@ -283,8 +301,8 @@ func (k *leaseKeeper) timeout(voter slotmap.NodeID) time.Duration {
 func (k *leaseKeeper) adapt(voter slotmap.NodeID, took time.Duration) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if delete(k.slow, voter); 2*took > k.g.o.Lease/3 {
-		k.slow[voter] = min(2*took, 3*k.g.o.Lease)
+	if delete(k.slow, voter); 2*took > k.g.Lease()/3 {
+		k.slow[voter] = min(2*took, 3*k.g.Lease())
 	}
 }
 

@@ -161,6 +161,7 @@ func (w *simulation) release(id slotmap.NodeID) {
 
 // renew sends a round of renewals, most of which are answered immediately.
 func (w *simulation) renew(id slotmap.NodeID) {
+	w.holders[id].lease = w.lease / time.Duration(1+w.IntN(4)/3*3) // w.lease is the longest
 	r, ok := w.holders[id].Begin(w.clock(id))
 	if !ok {
 		return

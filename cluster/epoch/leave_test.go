@@ -188,6 +188,7 @@ func TestNoEarlyRemovalAroundFailover(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), testElection)
 		defer cancel()
 
+		m.fsm.removed.Store(int64(g.o.Clock.Now()))
 		m.fsm.removedEarly.Store(int64(g.o.Clock.Now()))
 		forced := &Request{Op: OpPrimary, Shard: s.ID, Node: s.Members[1], Expect: s.Epoch, Strict: true}
 		if _, err := g.awaitStableVoters(ctx, m, forced); err == nil {

@@ -17,33 +17,39 @@ import (
 // leader's term and its first change. Only a removal may happen earlier. See "Lease safety" and
 // "Removing voters in quick succession" in the package comment.
 type changePacer struct {
-	mu        sync.Mutex
-	term      uint64
-	notBefore time.Duration
-	busy      bool
-	changed   bool // the voters have changed in this term
+	mu   sync.Mutex
+	term uint64
+	// since is the time of the last change, or of the start of the term. settled is set once all
+	// leases from before that time have expired.
+	since   time.Duration
+	settled bool
+	busy    bool
+	changed bool // the voters have changed in this term
 }
 
-// begin reports whether a configuration change may start now, and whether it would be early. If ok
-// is true, the caller must call end.
-func (p *changePacer) begin(term uint64, now, lease time.Duration) (ok, early bool) {
+// begin reports whether a configuration change may start now. If ok is true, the caller must call
+// end.
+func (p *changePacer) begin(term uint64, now time.Duration) (since time.Duration, settled, ok bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.term != term {
-		p.term, p.notBefore, p.changed = term, now+lease, false
-	}
 	if p.busy {
-		return false, false
+		return 0, false, false
+	}
+	if p.term != term {
+		p.term, p.since, p.settled, p.changed = term, now, false, false
 	}
 	p.busy = true
-	return true, now < p.notBefore
+	return p.since, p.settled, true
 }
 
-// end records the earliest time for the next change.
-func (p *changePacer) end(notBefore time.Duration) {
+// end records whether the earlier leases had expired, and whether the voters may have changed.
+func (p *changePacer) end(now time.Duration, settled, changed bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.busy, p.changed, p.notBefore = false, p.changed || notBefore > 0, max(p.notBefore, notBefore)
+	p.busy, p.settled = false, settled && !changed
+	if changed {
+		p.since, p.changed = now, true
+	}
 }
 
 // unchangedInTerm reports whether the voters are unchanged in the current term.
@@ -60,15 +66,16 @@ func (g *Group) paced(m *member, change func(early bool) bool) {
 	if !leads {
 		return
 	}
-	ok, early := m.pacer.begin(term, g.o.Clock.Now(), g.o.Lease)
+	since, settled, ok := m.pacer.begin(term, g.o.Clock.Now())
 	if !ok {
 		return
 	}
-	notBefore := time.Duration(0)
-	if change(early) {
-		notBefore = g.o.Clock.Now() + g.o.Lease
+	if elapsed := g.o.Clock.Now() - since; !settled && elapsed >= g.longestLease() {
+		longest, err := g.askLongestLease(g.ctx, m)
+		settled = err == nil && elapsed >= longest
 	}
-	m.pacer.end(notBefore)
+	changed := change(!settled)
+	m.pacer.end(g.o.Clock.Now(), settled, changed)
 }
 
 // errEarly is returned if a voter cannot be removed until a lease has elapsed.
@@ -77,11 +84,13 @@ var errEarly = errors.New("epoch: the voters can't be changed yet")
 // removeVoter removes a voter from the Raft configuration.
 func (g *Group) removeVoter(m *member, node slotmap.NodeID, early bool) error {
 	if early {
+		longest, err := g.askLongestLease(g.ctx, m)
 		m.grantMu.Lock()
 		defer m.grantMu.Unlock()
-		if m.fsm.since(&m.fsm.replaced) < g.o.Lease {
+		if err != nil || m.fsm.since(&m.fsm.replaced) < longest {
 			return errEarly
 		}
+		g.longest.note(g.o.Clock.Now(), longest) // the remaining voters may not know of that lease
 	}
 	return m.await(func(r *raft.Raft) raft.Future {
 		return r.RemoveServer(raft.ServerID(node), 0, g.o.Election)
@@ -93,15 +102,34 @@ func (g *Group) removeVoter(m *member, node slotmap.NodeID, early bool) error {
 func (g *Group) awaitStableVoters(ctx context.Context, m *member, r *Request) (done func(), err error) {
 	for {
 		m.grantMu.RLock()
-		wait := g.o.Lease - m.fsm.since(&m.fsm.removedEarly)
-		if !r.Strict || wait <= 0 {
+		var wait time.Duration
+		if r.Strict {
+			wait, err = g.untilVotersStable(ctx, m)
+		}
+		if err == nil && wait <= 0 {
 			return m.grantMu.RUnlock, nil
 		}
 		m.grantMu.RUnlock()
-		if err := wake.Sleep(ctx, wait); err != nil {
+		if err == nil {
+			err = wake.Sleep(ctx, wait)
+		}
+		if err != nil {
 			return nil, err
 		}
 	}
+}
+
+// untilVotersStable returns how long a lease from before the last early removal may remain valid.
+func (g *Group) untilVotersStable(ctx context.Context, m *member) (time.Duration, error) {
+	f := m.fsm
+	if f.since(&f.removed) >= maxLease {
+		return 0, nil
+	}
+	longest, err := g.askLongestLease(ctx, m)
+	if longest > f.lease { // by which removals were classified, so any of them may have been early
+		return longest - f.since(&f.removed), err
+	}
+	return longest - f.since(&f.removedEarly), err
 }
 
 // changeTimes records when the entries that affect pacing were last applied. A member observes each
@@ -109,7 +137,8 @@ func (g *Group) awaitStableVoters(ctx context.Context, m *member, r *Request) (d
 type changeTimes struct {
 	// replaced is when a primary that may still hold its lease was replaced.
 	replaced atomic.Int64
-	// removedEarly is when a voter was removed less than a lease after the previous change.
-	removedEarly atomic.Int64
-	changed      time.Duration // last configuration change
+	// removed is when a voter was removed, and removedEarly when that happened less than a lease
+	// after the previous change.
+	removed, removedEarly atomic.Int64
+	changed               time.Duration // last configuration change
 }

@@ -18,7 +18,7 @@ const fewVoters = 3
 // settling reports whether a node has joined, left or changed its failure domains within the last
 // lease. Such changes come in bursts, and a full set of voters should move only at the end.
 func (g *Group) settling() bool {
-	return g.o.Clock.Now()-time.Duration(g.placedAt.Load()) < g.o.Lease
+	return g.o.Clock.Now()-time.Duration(g.placedAt.Load()) < g.Lease()
 }
 
 func samePlacement(a, b Node) bool {

@@ -124,6 +124,7 @@ func appendClocks(b []byte, now time.Duration) []byte {
 //
 //	start(uvarint) n(uvarint)
 //	n × ( shard(20) node(20) epoch session round until deposed fencedUntil (uvarints) )
+//	quiet(uvarint), which is absent in the files of 1.0.0-rc.1
 func appendPromises(b []byte, v *Voter) []byte {
 	b = binary.AppendUvarint(b, uint64(v.start))
 	b = binary.AppendUvarint(b, uint64(len(v.held)))
@@ -133,7 +134,7 @@ func appendPromises(b []byte, v *Voter) []byte {
 			b = binary.AppendUvarint(b, n)
 		}
 	}
-	return b
+	return binary.AppendUvarint(b, uint64(v.quiet))
 }
 
 func decodePromises(b []byte, lease time.Duration) (*Voter, error) {
@@ -145,6 +146,9 @@ func decodePromises(b []byte, lease time.Duration) (*Voter, error) {
 			node: d.id(), epoch: d.Uvarint(), session: d.Uvarint(), round: d.Uvarint(), until: time.Duration(d.Uvarint()),
 			deposed: d.Uvarint(), fencedUntil: time.Duration(d.Uvarint()),
 		}
+	}
+	if d.Len() > 0 {
+		v.quiet = d.duration()
 	}
 	if !d.Complete() {
 		return nil, errEncoding

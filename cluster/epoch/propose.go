@@ -94,7 +94,7 @@ func (g *Group) tryPropose(ctx context.Context, r *Request, body []byte, hint sl
 		}
 		limit := g.o.Election
 		if r.Op == OpSlots {
-			limit += 2 * g.o.Lease // the leader may first wait for a lease to expire
+			limit += 2 * g.longestLease() // the leader may first wait for a lease to expire
 		}
 		try, cancel := context.WithTimeout(ctx, limit)
 		b, err := g.peers.call(try, to, callPropose, body)
@@ -197,7 +197,11 @@ func (g *Group) awaitLeaseExpiry(ctx context.Context, m *member, r *Request) err
 	if !free {
 		return nil
 	}
-	wait := g.o.Lease - m.fsm.sinceUnassigned()
+	longest, err := g.askLongestLease(ctx, m)
+	if err != nil {
+		return err
+	}
+	wait := longest - m.fsm.sinceUnassigned()
 	if wait <= 0 {
 		return nil
 	}

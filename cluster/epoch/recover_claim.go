@@ -24,7 +24,7 @@ func (g *Group) claimRecovery(ctx context.Context, base *Table) error {
 			return ErrSuperseded
 		}
 		// A node that is only slow may have a claim. It counts as unreachable after a node timeout.
-		if left := g.o.Lease - time.Since(began); rivals.silent.Load() && left > 0 {
+		if left := g.Lease() - time.Since(began); rivals.silent.Load() && left > 0 {
 			timeout = max(min(2*timeout, left), surveyTimeout)
 		} else if claim && !rivals.lower.Load() && !rivals.higher.Load() {
 			return ctx.Err()
@@ -74,7 +74,8 @@ func (g *Group) askRivals(ctx context.Context, base *Table, timeout time.Duratio
 }
 
 // answerClaim reads the claim first, because a recovery publishes its table before clearing it.
+// The answer also serves askLongestLease.
 func (g *Group) answerClaim() []byte {
 	b := []byte{answerDone, bit(g.recovering.Load(), 1)}
-	return appendVersion(b, g.Table())
+	return g.appendLongestLease(appendVersion(b, g.Table()))
 }

@@ -11,11 +11,11 @@ import (
 
 // failover drives one Failover to completion, sending its requests and feeding it the responses.
 func (g *Group) failover(m *member, t *Table, s *Shard) {
-	ctx, cancel := context.WithTimeout(g.ctx, 4*g.o.Lease)
+	ctx, cancel := context.WithTimeout(g.ctx, 4*g.longestLease())
 	var asked sync.WaitGroup
 	defer asked.Wait()
 	defer cancel()
-	f := NewFailover(t, s, g.grace(), 3*g.o.Lease, g.o.Clock.Now())
+	f := NewFailover(t, s, g.grace(), 3*g.longestLease(), g.o.Clock.Now())
 	events := make(chan func(now time.Duration), len(t.Voters)+len(s.Members))
 	r := &replacement{g: g, m: m, t: t, s: s, events: events, ctx: ctx}
 	for {
@@ -63,14 +63,14 @@ func (g *Group) grantedRecently(id ShardID) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	at, ok := g.mu.replaced[id]
-	return ok && g.o.Clock.Now()-at < g.o.Lease+replacedFor
+	return ok && g.o.Clock.Now()-at < g.Lease()+replacedFor
 }
 
 // replacedFor, plus one lease, is how long a grant counts as recent; see grantedRecently.
 const replacedFor = 2 * time.Second
 
 // grace returns how long a failover waits for unresponsive members once others have responded.
-func (g *Group) grace() time.Duration { return max(g.o.Lease/10, 20*time.Millisecond) }
+func (g *Group) grace() time.Duration { return max(g.Lease()/10, 20*time.Millisecond) }
 
 // replacement sends a Failover's requests. Canceling ctx aborts those in flight.
 type replacement struct {
