@@ -88,6 +88,32 @@ func TestUsersInConfiguration(t *testing.T) {
 	}
 }
 
+// TestRewriteWithIncludedUsers checks that CONFIG REWRITE does not define an included user again,
+// and fails if a restart would undo a change of that user.
+func TestRewriteWithIncludedUsers(t *testing.T) {
+	testnode.Parallel(t)
+	conf, included := filepath.Join(t.TempDir(), "cairn.conf"), filepath.Join(t.TempDir(), "users.conf")
+	writeText(t, included, "user ann on >secret ~a* +@read\n")
+	writeText(t, conf, "requirepass first\ninclude "+included+"\n")
+	n := startWith(t, conf, "first")
+	for _, step := range [][2]string{
+		{"ACL SETUSER bob on >b +ping", "+OK"}, {"CONFIG REWRITE", "+OK"},
+		{"ACL SETUSER ann off", "+OK"}, {"CONFIG REWRITE", included},
+		{"ACL DELUSER ann bob", ":2"}, {"CONFIG REWRITE", included},
+	} {
+		if got := reply(t, n, "default", "first", strings.Fields(step[0])...); !strings.Contains(got, step[1]) {
+			t.Fatalf("%s: got %s, want %s", step[0], got, step[1])
+		}
+	}
+	if err := n.Stop(time.Minute); err != nil {
+		t.Fatal(err)
+	}
+	n = startWith(t, conf, "first")
+	if got := reply(t, n, "ann", "secret", "GET", "a") + reply(t, n, "bob", "b", "PING"); got != "$null+PONG" {
+		t.Errorf("after the restart: %s", got)
+	}
+}
+
 // TestACLFile checks ACL LOAD and ACL SAVE. An invalid file changes nothing.
 func TestACLFile(t *testing.T) {
 	testnode.Parallel(t)

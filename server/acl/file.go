@@ -82,6 +82,18 @@ func (u *Users) Adopt(with map[string]*Permissions) {
 	u.replace(with)
 }
 
+// Reproduces reports whether a start with the given definition in a file would leave a user as it
+// is now.
+func (u *Users) Reproduces(name string, defined *Permissions) bool {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if s := u.shared[name]; s != nil && !u.differs(s) {
+		return true // the cluster-wide definition overrides the file
+	}
+	user := u.byName[name]
+	return user != nil && user.Permissions().String() == defined.String()
+}
+
 // Text returns all users in the format that Load reads.
 func (u *Users) Text() string {
 	var text strings.Builder

@@ -104,6 +104,16 @@ func loadLocalUsers(conf *config.Config, table acl.Table) (*acl.Users, error) {
 		_, err := loadACLFile(users, conf.ACLFile())
 		return users, err
 	}
+	with, err := parseUsers(users, lines)
+	if err != nil {
+		return nil, err
+	}
+	users.Adopt(with)
+	return users, nil
+}
+
+// parseUsers returns the permissions that user directives define.
+func parseUsers(users *acl.Users, lines []config.UserLine) (map[string]*acl.Permissions, error) {
 	parsed := make([]acl.Line, len(lines))
 	for i, l := range lines {
 		parsed[i] = acl.Line{Number: i, Words: l.Words}
@@ -117,8 +127,7 @@ func loadLocalUsers(conf *config.Config, table acl.Table) (*acl.Users, error) {
 	}
 	switch len(errs) {
 	case 0:
-		users.Adopt(with)
-		return users, nil
+		return with, nil
 	case 1:
 		return nil, errs[0]
 	}
@@ -178,11 +187,28 @@ func (s *Store) PasswordOverride(password string) string {
 	return ""
 }
 
-// userLines returns the user directives for the configuration file. It returns nil if there is an
-// ACL file or requirepass alone describes the users.
-func (s *Store) userLines() []string {
-	if s.o.Config.ACLFile() != "" || s.o.Users.OnlyPassword(s.o.Config.RequirePass()) {
-		return nil
+// userLines returns the user directives for the configuration file, given those of the other
+// sources. It returns nil if there is an ACL file or requirepass alone describes the users.
+func (s *Store) userLines(elsewhere []config.UserLine) ([]string, error) {
+	users := s.o.Users
+	defined, err := parseUsers(users, elsewhere)
+	if err != nil || s.o.Config.ACLFile() != "" {
+		return nil, err
 	}
-	return strings.Split(strings.TrimSpace(s.o.Users.Text()), "\n")
+	for _, at := range elsewhere {
+		// A user can be defined only once, so the configuration file cannot override the line.
+		if name := at.Words[0]; !users.Reproduces(name, defined[name]) {
+			return nil, fmt.Errorf("the user %s differs from its definition in %s: change that first", name, at.Source)
+		}
+	}
+	if users.OnlyPassword(s.o.Config.RequirePass()) {
+		return nil, nil
+	}
+	var lines []string
+	for _, user := range users.All() {
+		if defined[user.Name] == nil {
+			lines = append(lines, user.String())
+		}
+	}
+	return lines, nil
 }

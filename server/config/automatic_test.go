@@ -39,7 +39,7 @@ func TestDerive(t *testing.T) {
 	if got := c.Get([]string{"replication-max-held"})[0][1]; got != "274877906944" {
 		t.Errorf("CONFIG GET returns %s", got)
 	}
-	if got := c.rewritten(""); got != "\n"+rewriteSignature+"\nfree-space-reserve 256mb\nbackup-max-held 0\n" {
+	if got := rewrittenText(t, c, ""); got != "\n"+rewriteSignature+"\nfree-space-reserve 256mb\nbackup-max-held 0\n" {
 		t.Errorf("CONFIG REWRITE must save exactly the explicit values, got %q", got)
 	}
 }

@@ -10,9 +10,9 @@ import (
 	"runtime"
 	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 
+	"github.com/cairndb/cairn/engine/wake"
 	"github.com/cairndb/cairn/server/glob"
 )
 
@@ -21,7 +21,8 @@ import (
 type Config struct {
 	// values[i] is the current value of all[i].
 	values []atomic.Pointer[value]
-	// renames, warnings and digest are results of loading; they never change.
+	// sources, renames, warnings and digest are results of loading; they never change.
+	sources
 	renames  []Rename
 	warnings []error
 	digest   string
@@ -37,15 +38,15 @@ type Config struct {
 	secretFiles []*secretFile
 	secretErr   atomic.Pointer[error]
 	// mu serializes Set, Persist and Rewrite and guards the fields below.
-	mu       sync.Mutex
-	path     string // configuration file; "" if none
+	mu       wake.Mutex
 	watchers []watcher
+	state    state
 	// pending holds the persisted values of directives that change only at startup.
 	pending map[*Directive]*value
 	// checkStart validates the configuration of the next start; see OnPersist.
 	checkStart func(next *Config) error
-	// userLines returns the user directives for Rewrite.
-	userLines func() []string
+	// userLines returns the user directives for Rewrite; see OnRewrite.
+	userLines func(elsewhere []UserLine) ([]string, error)
 }
 
 // UserLine is a "user name rules…" directive.
@@ -62,7 +63,7 @@ type watcher struct {
 
 // newConfig returns a configuration with default values.
 func newConfig() *Config {
-	c := &Config{values: make([]atomic.Pointer[value], len(all))}
+	c := &Config{values: make([]atomic.Pointer[value], len(all)), state: state{entries: map[*Directive]entry{}}}
 	for i, d := range all {
 		args := []string{d.defaultOn(runtime.GOMAXPROCS(0))}
 		if d.Kind == List && d.Default != "" {
@@ -267,8 +268,9 @@ func (c *Config) Digest() string { return c.digest }
 // UserLines returns the user directives.
 func (c *Config) UserLines() []UserLine { return c.users }
 
-// OnRewrite makes Rewrite replace the file's user directives with the lines that fn returns.
-func (c *Config) OnRewrite(fn func() []string) {
+// OnRewrite makes Rewrite replace the file's user directives with the lines that fn returns. fn
+// receives the user directives of the other sources, which stay in effect.
+func (c *Config) OnRewrite(fn func(elsewhere []UserLine) ([]string, error)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.userLines = fn

@@ -220,7 +220,8 @@ func FuzzLoad(f *testing.F) {
 		if err != nil {
 			return
 		}
-		written := c.rewritten(content)
+		c.stdin = "" // the content becomes the file
+		written := rewrittenText(t, c, content)
 		again, _, err := LoadFrom("", strings.NewReader(written), nil)
 		if err != nil {
 			t.Fatalf("%q was written as %q: %v", content, written, err)

@@ -34,45 +34,39 @@ func LoadNode(path string, stdin io.Reader, overrides []string) (*Config, []stri
 	return load(path, stdin, overrides, true)
 }
 
-func load(path string, stdin io.Reader, overrides []string, withSaved bool) (*Config, []string, error) {
-	l := &loader{c: newConfig(), seen: map[string]bool{}, digest: sha256.New()}
-	l.c.overrides = map[*Directive]override{}
+// sources are the inputs of a configuration, except for SavedFile. A Config retains them, so that
+// it can work out what its next start would load.
+type sources struct {
+	path  string   // of the configuration file; "" if there is none
+	stdin string   // the text of standard input
+	args  []string // the command line
+}
+
+func load(path string, stdin io.Reader, overrides []string, withSaved bool) (_ *Config, _ []string, err error) {
+	from, text := sources{args: overrides}, ""
 	if path != "" {
-		abs, err := filepath.Abs(path)
-		if err != nil {
+		if from.path, err = filepath.Abs(path); err != nil {
 			return nil, nil, err
 		}
-		if err := l.file(abs, 0); err != nil {
+		if text, err = readSource(from.path); err != nil {
 			return nil, nil, err
 		}
-		l.c.path = abs
 	}
 	if stdin != nil {
-		l.overriding = "standard input"
-		if err := l.read(l.overriding, stdin, 0); err != nil {
-			return nil, nil, err
+		if from.stdin, err = readText(stdin); err != nil {
+			return nil, nil, fmt.Errorf("can't read standard input: %w", err)
 		}
 	}
-	l.overriding = "command line"
-	for _, line := range commandLine(overrides) {
-		l.line(FileError{Source: l.overriding, Text: line}, 0)
-	}
-	l.overriding = ""
+	l := from.parse(text)
 	if withSaved {
 		if err := l.saved(); err != nil {
 			return nil, nil, err
 		}
 	}
-	for _, line := range l.moduleLines {
-		if l.modules {
-			l.ignore(line.Text)
-		} else {
-			l.errs = append(l.errs, lineError{nil, line})
-		}
-	}
 	if err := l.err(); err != nil {
 		return nil, nil, err
 	}
+	l.c.state.given = l.given()
 	if err := l.c.openSecrets(); err != nil {
 		return nil, nil, err
 	}
@@ -83,6 +77,21 @@ func load(path string, stdin io.Reader, overrides []string, withSaved bool) (*Co
 	l.c.digest = hex.EncodeToString(l.digest.Sum(nil))
 	slices.Sort(l.ignored)
 	return l.c, l.ignored, nil
+}
+
+// parse applies the sources, with text as the content of the configuration file.
+func (s sources) parse(text string) *loader {
+	l := &loader{c: newConfig(), seen: map[string]bool{}, digest: sha256.New()}
+	l.c.sources, l.c.overrides = s, map[*Directive]override{}
+	l.read(s.path, text, 0)
+	l.overriding = "standard input"
+	l.read(l.overriding, s.stdin, 0)
+	l.overriding = "command line"
+	for _, line := range commandLine(s.args) {
+		l.line(FileError{Source: l.overriding, Text: line}, 0)
+	}
+	l.overriding = ""
+	return l
 }
 
 // loader applies lines to a configuration that is not yet in use.
@@ -113,6 +122,13 @@ func (l *loader) err() error {
 	for _, f := range l.errs {
 		all = append(all, f.err)
 	}
+	for _, line := range l.moduleLines {
+		if l.modules {
+			l.ignore(line.Text)
+		} else {
+			all = append(all, line)
+		}
+	}
 	if err := l.c.validate(); err != nil {
 		all = append(all, err)
 	}
@@ -129,25 +145,32 @@ func (l *loader) file(path string, depth int) error {
 	if slices.Contains(l.open, path) {
 		return errors.New("the file includes itself")
 	}
-	f, err := os.Open(path)
-	if err != nil {
-		return fmt.Errorf("can't open config file: %w", err)
+	text, err := readSource(path)
+	if err == nil {
+		l.read(path, text, depth)
 	}
-	defer f.Close()
-	l.open = append(l.open, path)
-	defer func() { l.open = l.open[:len(l.open)-1] }()
-	return l.read(path, f, depth)
+	return err
 }
 
-func (l *loader) read(source string, r io.Reader, depth int) error {
-	text, err := readText(r)
+func readSource(path string) (string, error) {
+	f, err := os.Open(path)
 	if err != nil {
-		return fmt.Errorf("can't read %s: %w", source, err)
+		return "", fmt.Errorf("can't open config file: %w", err)
 	}
+	defer f.Close()
+	text, err := readText(f)
+	if err != nil {
+		return "", fmt.Errorf("can't read %s: %w", path, err)
+	}
+	return text, nil
+}
+
+func (l *loader) read(source, text string, depth int) {
+	l.open = append(l.open, source)
+	defer func() { l.open = l.open[:len(l.open)-1] }()
 	for i, line := range strings.Split(text, "\n") {
 		l.line(FileError{Source: source, Line: i + 1, Text: strings.TrimSpace(line)}, depth)
 	}
-	return nil
 }
 
 // line applies one line, which may be empty or a comment, and records any error.

@@ -31,7 +31,7 @@ func TestStoreOpenFilesFollowsLimit(t *testing.T) {
 		if text := l.c.Get([]string{"store-open-files"})[0][1]; l.c.StoreOpenFiles() != c.want || text != strconv.Itoa(c.want) {
 			t.Errorf("limit %d, %q: got %d (%q), want %d", c.limit, c.line, l.c.StoreOpenFiles(), text, c.want)
 		}
-		if text := l.c.rewritten(""); strings.Contains(text, "store-open-files") != strings.HasPrefix(c.line, "store") {
+		if text := rewrittenText(t, l.c, ""); strings.Contains(text, "store-open-files") != strings.HasPrefix(c.line, "store") {
 			t.Errorf("limit %d, %q: CONFIG REWRITE saves %q", c.limit, c.line, text)
 		}
 	}

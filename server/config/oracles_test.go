@@ -112,8 +112,9 @@ func TestRewriteCannotInjectLines(t *testing.T) {
 	t.Parallel()
 	c := Default()
 	c.SetReplicaOf("host\nrequirepass\tforged\n#", 6379)
-	loaded, _, err := LoadFrom("", strings.NewReader(c.rewritten("")), nil)
+	text, _ := c.rewritten("") // an error is as good
+	loaded, _, err := LoadFrom("", strings.NewReader(text), nil)
 	if err != nil || loaded.RequirePass() != "" {
-		t.Errorf("%v in\n%s", err, c.rewritten(""))
+		t.Errorf("%v in\n%s", err, text)
 	}
 }

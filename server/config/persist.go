@@ -174,7 +174,7 @@ func (c *Config) save(path string, values map[*Directive]*value) (string, error)
 		old, err = savedHeader, nil
 	}
 	if err == nil {
-		err = replaceFile(path, edited(old, values), 0o600)
+		err = replaceFile(path, edited(old, values, ""), 0o600)
 	}
 	if err != nil && path != c.savedPath && c.savedPath != "" {
 		return c.save(c.savedPath, values)
@@ -183,8 +183,9 @@ func (c *Config) save(path string, values map[*Directive]*value) (string, error)
 }
 
 // edited returns the text of a file in which the directives have the given values. A directive
-// stays in place, unless a later include could override it.
-func edited(old string, values map[*Directive]*value) string {
+// stays in place, unless a later include could override it. The others are appended, after heading
+// unless that is empty or already present.
+func edited(old string, values map[*Directive]*value, heading string) string {
 	lines := slices.Collect(strings.Lines(old))
 	lastInclude := -1
 	for i, line := range lines {
@@ -195,10 +196,17 @@ func edited(old string, values map[*Directive]*value) string {
 	var b strings.Builder
 	left := maps.Clone(values)
 	write := func(d *Directive) {
-		if v := left[d]; v != nil {
-			b.WriteString(strings.Join(d.lines(v), "\n") + "\n")
-			delete(left, d)
+		v := left[d]
+		if v == nil {
+			return
 		}
+		if d.Name == "save" && v.text != "" && lastInclude >= 0 {
+			b.WriteString("save \"\"\n") // its lines accumulate
+		}
+		for _, line := range d.lines(v) {
+			b.WriteString(line + "\n")
+		}
+		delete(left, d)
 	}
 	for i, line := range lines {
 		if d := directiveOf(line); values[d] == nil {
@@ -206,6 +214,9 @@ func edited(old string, values map[*Directive]*value) string {
 		} else if i > lastInclude {
 			write(d)
 		}
+	}
+	if len(left) > 0 && !strings.Contains(old, heading) {
+		b.WriteString("\n" + heading + "\n")
 	}
 	for _, d := range all {
 		write(d)

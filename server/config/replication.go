@@ -43,11 +43,22 @@ func (c *Config) ReplicaOf() (host string, port int, ok bool) {
 // SetReplicaOf records the effect of REPLICAOF, for CONFIG GET and CONFIG REWRITE. An empty host
 // means NO ONE.
 func (c *Config) SetReplicaOf(host string, port int) {
-	text := ""
-	if host != "" {
-		text = host + " " + strconv.Itoa(port)
+	c.values[index[replicaOfDirective]].Store(&value{text: roleText(host, port)})
+}
+
+// SaveReplicaOf durably sets the role that the node has after a restart, without changing its
+// current one. An empty host means NO ONE.
+func (c *Config) SaveReplicaOf(host string, port int) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.record(map[*Directive]entry{replicaOfDirective: {value: roleText(host, port)}})
+}
+
+func roleText(host string, port int) string {
+	if host == "" {
+		return ""
 	}
-	c.values[index[replicaOfDirective]].Store(&value{text: text})
+	return host + " " + strconv.Itoa(port)
 }
 
 // MasterUser returns the user name for authenticating to the primary.

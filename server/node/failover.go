@@ -46,6 +46,9 @@ const (
 
 // Failover is the state of the failover in progress, if any.
 type Failover struct {
+	// roleMu serializes changes of the role, and is acquired before mu.
+	roleMu wake.Mutex
+
 	mu     sync.Mutex
 	stage  failoverStage
 	cancel context.CancelFunc
@@ -141,20 +144,23 @@ func (n *Node) failOver(ctx context.Context, to Successor) error {
 	if err != nil {
 		return err
 	}
-	if err := n.advance(ctx, failoverPromoting); err != nil {
+	// The role is saved first, or a crash after the promotion would leave two primaries.
+	err = n.changeRole(to.Host, to.Port, func() error {
+		if err := n.advance(ctx, failoverPromoting); err != nil {
+			return err
+		}
+		notice.Log(n.Logger, "failover: promoting replica", "replica", to.address())
+		if err := n.promote(ctx, to); err != nil {
+			return err
+		}
+		if err := n.advance(ctx, failoverFollowing); err != nil {
+			return err
+		}
+		return n.Replication.ReplicaOf(to.Host, to.Port)
+	})
+	if err != nil {
 		return err
 	}
-	notice.Log(n.Logger, "failover: promoting replica", "replica", to.address())
-	if err := n.promote(ctx, to); err != nil {
-		return err
-	}
-	if err := n.advance(ctx, failoverFollowing); err != nil {
-		return err
-	}
-	if err := n.Replication.ReplicaOf(to.Host, to.Port); err != nil {
-		return err
-	}
-	n.Config.SetReplicaOf(to.Host, to.Port)
 	n.endFailover(ctx)
 	return nil
 }

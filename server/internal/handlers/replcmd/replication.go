@@ -10,8 +10,7 @@ import (
 	"github.com/cairndb/cairn/server/command"
 )
 
-// replicaOf implements REPLICAOF. It also updates the configuration, so that CONFIG REWRITE
-// persists the role.
+// replicaOf implements REPLICAOF.
 func replicaOf(c *command.Ctx) {
 	if c.Node.Cluster != nil {
 		c.Out.Error("ERR REPLICAOF not allowed in cluster mode.")
@@ -21,15 +20,9 @@ func replicaOf(c *command.Ctx) {
 		c.Out.Error("ERR REPLICAOF not allowed while failing over.")
 		return
 	}
-	r, conf := c.Node.Replication, c.Node.Config
+	n := c.Node
 	if c.ArgIs(1, "no") && c.ArgIs(2, "one") {
-		awaitRole(c, func() error {
-			if err := r.Promote(); err != nil {
-				return err
-			}
-			conf.SetReplicaOf("", 0)
-			return nil
-		})
+		awaitRole(c, func() error { return n.ReplicaOf("", 0) })
 		return
 	}
 	port, err := strconv.ParseInt(string(c.Args[2]), 10, 64)
@@ -42,17 +35,11 @@ func replicaOf(c *command.Ctx) {
 		c.Out.Error("ERR Invalid master host")
 		return
 	}
-	if h, p, ok := conf.ReplicaOf(); ok && strings.EqualFold(h, host) && p == int(port) {
+	if h, p, ok := n.Config.ReplicaOf(); ok && strings.EqualFold(h, host) && p == int(port) {
 		c.Out.Simple("OK Already connected to specified master")
 		return
 	}
-	awaitRole(c, func() error {
-		if err := r.ReplicaOf(host, int(port)); err != nil {
-			return err
-		}
-		conf.SetReplicaOf(host, int(port))
-		return nil
-	})
+	awaitRole(c, func() error { return n.ReplicaOf(host, int(port)) })
 }
 
 // awaitRole replies OK after the role has changed, which may require waiting for other clients'

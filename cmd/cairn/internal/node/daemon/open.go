@@ -27,7 +27,7 @@ import (
 // function that undoes it with onClose.
 func (d *Daemon) open() error {
 	d.conf.OnPersist(checkNextStart)
-	for _, step := range []func() error{d.inspect, d.listen, d.openStore, d.openCluster, d.openServer, d.startBackground} {
+	for _, step := range []func() error{d.inspect, d.loadState, d.listen, d.openStore, d.openCluster, d.openServer, d.startBackground} {
 		if err := step(); err != nil {
 			return err
 		}
@@ -145,6 +145,7 @@ func (d *Daemon) openServer() (err error) {
 // metrics.
 func (d *Daemon) startBackground() error {
 	n := d.srv.Node()
+	d.saveState()
 	followSettings(d.conf, func() *engine.Store { return n.Store })
 	d.repeat(usageInterval, d.deriveDefaults)
 	d.followSecrets()

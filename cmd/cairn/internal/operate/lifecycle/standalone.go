@@ -12,8 +12,8 @@ import (
 	"github.com/cairndb/cairn/cmd/cairn/internal/operate/admin"
 )
 
-// Standalone nodes have no IDs, so they are identified by run_id. Their roles last across restarts
-// only if they are written to their configuration files.
+// Standalone nodes have no IDs, so they are identified by run_id. They save their roles in their
+// data directories.
 
 func (p *profile) same(other *profile) bool { return p.info("run_id") == other.info("run_id") }
 
@@ -163,12 +163,11 @@ func (o *Operator) awaitFollowing(ctx context.Context, primary *profile, nodes .
 	})
 }
 
-// planPersist plans to save the nodes' roles. It cannot detect whether an earlier run has already
-// saved them.
+// planPersist plans to write the nodes' roles to their configuration files, which decide the role
+// of a node that loses its data directory. It cannot detect whether an earlier run has done so.
 func (o *Operator) planPersist(p *Plan, nodes []*profile) {
 	for _, n := range nodes {
 		if n.info("config_file") == "" {
-			p.warn("%s has no configuration file: update replicaof in its command line, or a restart reverts its role.", n)
 			continue
 		}
 		p.step("persist", n.Addr, fmt.Sprintf("Save the role of %s in its configuration file", n),
@@ -251,7 +250,7 @@ func (o *Operator) failoverStandalone(ctx context.Context, f Failover) (*Plan, e
 		if err == nil {
 			nodes := append(o.followers(ctx, p, next), next)
 			warnAboutChains(p, nodes[:len(nodes)-1], next)
-			o.planPersist(p, slices.DeleteFunc(nodes, func(n *profile) bool { return n.info("config_file") == "" }))
+			o.planPersist(p, nodes)
 		}
 	case f.Demote:
 		next, err = o.planSwap(ctx, p, named, nil)
@@ -326,8 +325,6 @@ func (o *Operator) planSwap(ctx context.Context, p *Plan, primary, replica *prof
 		}
 		return o.awaitFollowing(ctx, next, primary)
 	})
-	// Until these two roles are saved, restarts revert them, and discard the new primary's writes.
-	// That must not wait for the other replicas.
 	o.planPersist(p, []*profile{next, primary})
 	for _, r := range followers {
 		if r != next {

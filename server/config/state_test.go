@@ -1,0 +1,83 @@
+package config
+
+import (
+	"errors"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+)
+
+// startNode loads a configuration and its state, as a node does at startup.
+func startNode(t *testing.T, path string, args ...string) *Config {
+	t.Helper()
+	c := loadNode(t, path, append(args, "--dir", filepath.Dir(path))...)
+	_, err := c.LoadState(vfs.Default)
+	if err = errors.Join(err, c.SaveState()); err != nil {
+		t.Fatal(err)
+	}
+	return c
+}
+
+// TestRoleAfterRestart runs steps that name a primary by its port, or 0 for no one:
+//
+//	file=N   edit the included file; "file=" removes the line
+//	role=N   run REPLICAOF
+//	start=N  restart, and expect that role
+//	rewrite  run CONFIG REWRITE
+func TestRoleAfterRestart(t *testing.T) {
+	t.Parallel()
+	for name, steps := range map[string]string{
+		"promoted":                  "file=1 start=1 role=0 start=0 start=0",
+		"demoted":                   "start=0 role=1 start=1 role=2 start=2",
+		"edit is a command":         "file=1 start=1 role=0 file=2 start=2 start=2 file=1 start=1",
+		"explicit no one":           "start=0 role=1 file=0 start=0",
+		"line in effect is removed": "file=1 start=1 role=2 role=1 file= start=0",
+		"stale line is removed":     "file=1 start=1 role=2 file= start=2",
+		"edit precedes a command":   "start=0 file=1 role=1 role=0 start=0",
+		"rewrite is no edit":        "start=0 role=1 rewrite role=0 start=0",
+		"rewrite overrides include": "file=1 start=1 role=0 rewrite file=2 start=0",
+	} {
+		t.Run(name, func(t *testing.T) {
+			dir := t.TempDir()
+			path, included := filepath.Join(dir, "cairn.conf"), filepath.Join(dir, "role.conf")
+			writeFile(t, path, "include "+included)
+			writeFile(t, included, "")
+			var c *Config
+			for step := range strings.FieldsSeq(steps) {
+				action, arg, _ := strings.Cut(step, "=")
+				port, _ := strconv.Atoi(arg)
+				host := map[bool]string{true: "h"}[port != 0]
+				var err error
+				switch action {
+				case "file":
+					writeFile(t, included, map[string]string{"0": "replicaof no one", "1": "replicaof h 1", "2": "replicaof h 2"}[arg])
+				case "role":
+					err = c.SaveReplicaOf(host, port)
+					c.SetReplicaOf(host, port)
+				case "rewrite":
+					err = c.Rewrite()
+				case "start":
+					c = startNode(t, path)
+					wantValues(t, c, map[string]string{"replicaof": roleText(host, port)})
+				}
+				if err != nil {
+					t.Fatalf("%s: %v", step, err)
+				}
+			}
+		})
+	}
+}
+
+func TestMalformedStateIsRejected(t *testing.T) {
+	t.Parallel()
+	for _, text := range []string{"replicaof", "replicaof x \"h 1\"", "replicaof 0 h", "\x00\x00\x00"} {
+		dir := t.TempDir()
+		writeFile(t, filepath.Join(dir, StateFile), text)
+		if _, err := loadNode(t, "", "--dir", dir).LoadState(vfs.Default); err == nil || !strings.Contains(err.Error(), StateFile) {
+			t.Errorf("%q: got %v, want an error that names the file", text, err)
+		}
+	}
+}
