@@ -9,7 +9,7 @@ import "time"
 //   - A request that is paused or blocked is discarded immediately, as in Redis.
 //   - A request at a gate, where Redis would not wait, is discarded after gateGrace.
 //   - A request that only waits for its turn (for locks, memory, the disk or indexing) runs, as it
-//     would on a busy Redis.
+//     would on a busy Redis, unless a newer write to its key has run first; see overtake.go.
 //
 // The requests that follow a discarded one are discarded too. Earlier ones are answered.
 

@@ -38,8 +38,8 @@ func (l *loop) queueInput(c *conn) bool {
 	return l.srv.mayQueueInput(c) && !ended
 }
 
-// pollHangup detects a hangup that epoll has yet to report.
-func (c *conn) pollHangup() {
+// pollHangup implements connDriver.
+func (*epollDriver) pollHangup(c *conn) {
 	fds := []unix.PollFd{{Fd: int32(c.fd), Events: unix.POLLRDHUP}}
 	if n, _ := unix.Poll(fds, 0); n > 0 {
 		c.hungUp.Store(true)

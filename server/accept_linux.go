@@ -70,6 +70,7 @@ func (l *loop) openConn(ln *listener, fd int, sa unix.Sockaddr) {
 	}
 	target := l.driver.pick(l.x.store)
 	c := target.newConn(fd)
+	l.dateAccepted(c)
 	if !target.register(ln, c, remote) {
 		return
 	}

@@ -86,7 +86,7 @@ func (l *loop) move(c *conn, target *loop) {
 	target.load.Add(1)
 	l.driver.spread.Store(true)
 	l.x.stats.Add(stats.Moves, 1)
-	c.gen, c.requestCounter = 0, requestCounter{}
+	c.gen, c.requestCounter, c.lags = 0, requestCounter{}, false
 	c.loop.Store(target) // l must not access c from here on
 	target.post(message{c: c, kind: msgMoved})
 }

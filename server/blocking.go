@@ -27,6 +27,8 @@ type connDriver interface {
 	// pull adds one read of the available input to c.input. It returns the number of bytes, and
 	// whether the input has ended. It is called by c's owner.
 	pull(c *conn, scratch []byte) (n int, ended bool)
+	// pollHangup sets c.hungUp if the client has hung up. It is called by c's owner.
+	pollHangup(c *conn)
 	// notifyMail signals that c's mailbox has new messages. It may be called from any goroutine
 	// with locks held, and must not block.
 	notifyMail(c *conn)

@@ -13,6 +13,8 @@ const (
 	watchRetryInterval = 100 * time.Millisecond
 	// finalReadTimeout lets a watch detect a hangup that arrived just before the wait ended.
 	finalReadTimeout = time.Millisecond
+	// hangupPollTimeout is longer, because a read does not start once its deadline has passed.
+	hangupPollTimeout = 5 * time.Millisecond
 )
 
 // block parks a connection until its keys are ready. It returns blocked if the request must be
@@ -136,6 +138,18 @@ func (w *peerWatch) run(c *conn, shard *stats.Shard) {
 			if !isTimeout(err) {
 				c.hungUp.Store(true)
 			}
+			return
+		}
+	}
+}
+
+// pollHangup implements connDriver. A blocked connection is already being watched.
+func (d *netDriver) pollHangup(c *conn) {
+	for c.peer == nil && d.mayWatch(c) {
+		w := &peerWatch{done: make(chan struct{})}
+		_ = c.nc.SetReadDeadline(time.Now().Add(hangupPollTimeout))
+		w.run(c, d.srv.node.Stats.Shared)
+		if c.input.add(w.read); len(w.read) < inputBuffer {
 			return
 		}
 	}

@@ -72,6 +72,7 @@ type conn struct {
 	// awaitsClient is set while the connection cannot progress without its client; see evict.go.
 	awaitsClient atomic.Bool
 
+	arrival     arrival     // of the buffered requests
 	suspension  suspension  // of the next request
 	hungUp      atomic.Bool // the client has closed its write side; input may still be unread
 	hasFarewell bool        // the output ends with the farewell

@@ -312,6 +312,13 @@ func (x *executor) underLocks(c *conn, cmd *command.Command, args [][]byte, n *f
 	if v := x.admitOrRedirect(c, cmd, n, allChecks); v != proceed {
 		return v
 	}
+	if x.mayBeOvertaken(c, n) {
+		if refusal, v := x.checkOvertaken(c, n); v != proceed {
+			return v
+		} else if refusal != "" {
+			return x.reject(c, cmd, refusal)
+		}
+	}
 	p, v := x.newReplyStream(c, n)
 	if v == proceed && x.blocking {
 		v = c.reserve(x.estimate(c, n))
@@ -356,6 +363,9 @@ func (x *executor) underLocks(c *conn, cmd *command.Command, args [][]byte, n *f
 	}
 	c.afterCommand(cmd)
 	x.account(n, took)
+	if n.write && c.arrival.mayOvertake {
+		x.recordWriteTime(c, n)
+	}
 	if n.write && (cmd.Flags&command.NoWakeup == 0 || c.Waits()) && x.node.Waiters.Any() {
 		x.noteWritten(n)
 	}
@@ -422,7 +432,7 @@ func (x *executor) queueFootprint(c *conn, cmd *command.Command, args [][]byte) 
 		for k := range n.keys[from:] {
 			n.keys[from+k].queued = int32(i)
 		}
-		n.flags |= q.Cmd.Flags & (command.Write | command.Asking | command.DenyOOM | command.FollowsLinks | command.UsesIndexes)
+		n.flags |= q.Cmd.Flags & (command.Write | command.Asking | command.DenyOOM | command.FollowsLinks | command.UsesIndexes | command.WritesAllKeys)
 		n.adds = n.adds || q.Cmd.MayGrow()
 	}
 	return n

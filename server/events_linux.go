@@ -22,6 +22,9 @@ func (l *loop) event(ev *unix.EpollEvent) {
 		return
 	}
 	broken := ev.Events&(unix.EPOLLERR|unix.EPOLLHUP) != 0
+	if c.phase != serving && ev.Events&unix.EPOLLIN != 0 {
+		l.noteUnread(c)
+	}
 	switch {
 	case c.phase == working && broken: // epoll would keep reporting it
 		c.killed.Store(true)
@@ -61,6 +64,7 @@ func (l *loop) event(ev *unix.EpollEvent) {
 	case broken:
 		l.close(c)
 	default:
+		l.noteUnread(c)
 		l.deferInput(c)
 	}
 }
@@ -102,6 +106,7 @@ func (l *loop) read(c *conn) {
 	if l.srv.node.ClientMemory.Overdrawn() {
 		input = input[:lowMemoryInput]
 	}
+	l.dateInput(c)
 	c.reader.Lend(input)
 	n, errno := l.receiveFrom(c)
 	switch {
@@ -137,6 +142,9 @@ func (l *loop) process(c *conn) {
 	c.setLimits(l.x.node)
 	c.v = l.x.run(c)
 	c.reader.Reclaim()
+	if c.v != ran {
+		l.noteLagging(c)
+	}
 	if c.v == contended {
 		if !c.dirty && c.pending() < c.burst() {
 			l.postpone(c)

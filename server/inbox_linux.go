@@ -108,7 +108,7 @@ func (l *loop) retry(c *conn) {
 		return
 	}
 	if c.phase == pausing && c.suspended() {
-		c.pollHangup()
+		l.driver.pollHangup(c)
 	}
 	if c.phase != waiting && c.abandoned() {
 		l.retire(c)

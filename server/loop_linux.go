@@ -51,6 +51,7 @@ type loop struct {
 	now       time.Time
 	lastCron  time.Time
 	traffic   traffic
+	arrivals  arrivals
 	yielded   time.Time
 	idle      bool // the last iteration had no events, and no deadline is pending
 	input     []byte
@@ -114,6 +115,9 @@ type epollConn struct {
 	finish         bool      // close when the replies are sent
 	removed        bool      // closed, or detached from the loop
 	requestCounter requestCounter
+
+	lags        bool         // in arrivals.lagging
+	unreadSince atomic.Int64 // when input was first left in the socket, or 0; see arrival
 }
 
 func newLoop(s *Server) (*loop, error) {
@@ -183,6 +187,7 @@ func (l *loop) run() {
 
 // turn runs one iteration of the loop.
 func (l *loop) turn(events []unix.EpollEvent) {
+	waitStart := l.srv.clock()
 	n := l.wait(events)
 	wasIdle := l.idle
 	l.idle = false
@@ -191,6 +196,7 @@ func (l *loop) turn(events []unix.EpollEvent) {
 	}
 	defer l.x.unpinStore()
 	l.now = time.Now()
+	l.beginTurn(waitStart)
 	if wasIdle && l == l.driver.loops[0] {
 		l.srv.node.Stats.Sample(l.now) // so that INFO's rates reflect the idle period
 	}

@@ -97,6 +97,7 @@ func (d *netDriver) accept(l net.Listener) {
 func (d *netDriver) openConn(nc net.Conn) {
 	c := &conn{nc: nc, driver: d, netMail: netMail{arrived: make(chan struct{}, 1)}, interrupted: make(chan struct{}, 1)}
 	c.FD, c.Conn = -1, c
+	c.arrival.mayOvertake = true // this driver does not track the other connections' input
 	c.Kill = func() {
 		c.killed.Store(true)
 		d.srv.node.UnsubscribeAll(&c.Client) // unregister before the client can observe the close
@@ -206,7 +207,9 @@ func (d *netDriver) handle(c *conn) {
 		woken := d.endRead(c)
 		c.reader.Filled(n)
 		if n > 0 {
-			c.recordRead(d.srv.node.Stats.Shared, n, time.Now())
+			now := time.Now()
+			c.recordRead(d.srv.node.Stats.Shared, n, now)
+			c.arrival.setTime(now.Sub(d.srv.node.Started))
 			if !d.process(c) {
 				return
 			}
@@ -330,7 +333,12 @@ func (d *netDriver) run(c *conn) verdict {
 	x := d.executors.Get().(*executor)
 	defer d.executors.Put(x)
 	x.preload(c)
-	return x.runStable(d.srv.node.Context(), c)
+	v := x.runStable(d.srv.node.Context(), c)
+	// Input that has waited in the socket meanwhile is queued, and after a hangup keeps its date.
+	if v == delayed && c.wait == afterPoll || v == ran && d.srv.writeTimes.hasNewerThan(c) {
+		d.srv.hasHungUp(c)
+	}
+	return v
 }
 
 // send writes all replies. A peer that does not read them blocks its own requests, for as long as

@@ -31,6 +31,7 @@ func (l *loop) checkReader(c *conn) {
 
 // pull implements connDriver.
 func (*epollDriver) pull(c *conn, scratch []byte) (n int, ended bool) {
+	c.unreadSince.Store(0) // queued input has the date of the requests before it
 	var errno unix.Errno
 	if c.secure != nil {
 		n, errno = c.secure.read(c.fd, &c.input, scratch[maxRecord:], scratch[:maxRecord])

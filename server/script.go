@@ -47,6 +47,13 @@ func (x *executor) admitScriptCommand(cmd *command.Command, args [][]byte) (reje
 		return "", false
 	case redirect != "":
 		return notLocal(redirect), !view.CrossSlot()
+	case x.mayBeOvertaken(c, &n):
+		if refusal, v := x.checkOvertaken(c, &n); refusal != "" || v != proceed {
+			return refusal, false
+		}
+	}
+	if n.write && c.arrival.mayOvertake {
+		x.recordWriteTime(c, &n)
 	}
 	x.touch(c, &n)
 	if n.write && cmd.Flags&command.NoWakeup == 0 && x.node.Waiters.Any() {

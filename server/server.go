@@ -79,6 +79,8 @@ type Options struct {
 
 // Server is the client-facing front end of a node. The store outlives it.
 type Server struct {
+	writeTimes writeTimes
+
 	o         Options
 	node      *node.Node
 	conf      *config.Config

@@ -93,6 +93,8 @@ const (
 	// Unrestricted is exempt from ACL rules and pauses. Before such a command grants a privilege, it
 	// must call Ctx.RulesAllow.
 	Unrestricted
+	// WritesAllKeys replaces the keys of a database without naming them (FLUSHDB).
+	WritesAllKeys
 )
 
 // Search marks a command whose handler calls Ctx.RunSearch.

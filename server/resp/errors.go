@@ -54,6 +54,8 @@ const (
 	// ErrRoleChanged unblocks waiting clients when the node becomes a replica.
 	ErrRoleChanged = "UNBLOCKED force unblock from blocking operation, instance state changed (master -> replica?)"
 	ErrUnblocked   = "UNBLOCKED client unblocked via CLIENT UNBLOCK"
+	// ErrOvertaken is for a delayed write of a client that has closed or half-closed its connection.
+	ErrOvertaken = "ERR The write was not applied: its connection was closed, and a newer write to the key ran first."
 	// ErrNotAcked is for writes that were applied on this node but may be lost in a failover.
 	// MIGRATE compares another node's reply with this text, so it must not change.
 	ErrNotAcked = "NOREPLICAS The write may or may not stand: fewer replicas than replication-acks asks for have acknowledged it in time."

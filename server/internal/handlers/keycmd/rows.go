@@ -310,7 +310,7 @@ var genericCommands = []*command.Command{
 		Tips:       []string{"request_policy:all_shards", "response_policy:agg_sum"},
 	},
 	{
-		Name: "flushall", Arity: -1, Flags: command.Write | command.World | command.Audited, Run: flushall,
+		Name: "flushall", Arity: -1, Flags: command.Write | command.World | command.WritesAllKeys | command.Audited, Run: flushall,
 		Group: "server", Since: "1.0.0", Complexity: "O(N) where N is the number of slots with keys",
 		Categories: []string{"keyspace", "dangerous"},
 		Summary:    "Deletes all keys of all databases.",
@@ -321,7 +321,7 @@ var genericCommands = []*command.Command{
 		History: [][2]string{{"4.0.0", "Added the `ASYNC` flushing mode modifier."}, {"6.2.0", "Added the `SYNC` flushing mode modifier."}},
 	},
 	{
-		Name: "flushdb", Arity: -1, Flags: command.Write | command.World | command.Audited, Run: flushdb,
+		Name: "flushdb", Arity: -1, Flags: command.Write | command.World | command.WritesAllKeys | command.Audited, Run: flushdb,
 		Group: "server", Since: "1.0.0", Complexity: "O(1); disk space is reclaimed in the background",
 		Categories: []string{"keyspace", "dangerous"},
 		Summary:    "Deletes all keys of the database.",
@@ -332,7 +332,7 @@ var genericCommands = []*command.Command{
 		History: [][2]string{{"4.0.0", "Added the `ASYNC` flushing mode modifier."}, {"6.2.0", "Added the `SYNC` flushing mode modifier."}},
 	},
 	{
-		Name: "swapdb", Arity: 3, Flags: command.Write | command.Fast | command.World | command.Audited, Run: swapdb,
+		Name: "swapdb", Arity: 3, Flags: command.Write | command.Fast | command.World | command.WritesAllKeys | command.Audited, Run: swapdb,
 		Group: "server", Since: "4.0.0", Complexity: "O(N) where N is the number of keys watched in both databases",
 		Categories: []string{"keyspace", "dangerous"},
 		Summary:    "Swaps the contents of two databases.",
