@@ -3,6 +3,9 @@ package smoke
 import (
 	"cmp"
 	"fmt"
+	"io"
+	"net"
+	"net/http"
 	"os/exec"
 	"slices"
 	"strconv"
@@ -28,11 +31,18 @@ func TestMain(m *testing.M) {
 // restores a backup that has the writes from before and after the failover.
 func TestFailoverAndRestore(t *testing.T) {
 	storage := "file://" + t.TempDir()
-	nodes := testnode.StartClusterNodes(t, 6, "--cluster-node-timeout", testnode.NodeTimeout,
-		"--backup-url", storage, "--backup-recipients", "none")
 	create := []string{"cluster", "create", "--replicas=1", "--yes"}
-	for _, n := range nodes {
-		create = append(create, n.Addr())
+	var nodes []*testnode.Node
+	var profilers []string
+	for range 6 {
+		port, err := testnode.FreePort()
+		if err != nil {
+			t.Fatal(err)
+		}
+		profiler := net.JoinHostPort("127.0.0.1", strconv.Itoa(port))
+		n := testnode.StartCairn(t, "--cluster-enabled", "yes", "--cluster-node-timeout", testnode.NodeTimeout,
+			"--backup-url", storage, "--backup-recipients", "none", "--pprof-address", profiler)
+		nodes, profilers, create = append(nodes, n), append(profilers, profiler), append(create, n.Addr())
 	}
 	cairn(t, create...)
 	if err := testnode.WaitVoters(nodes, 3, timeout); err != nil {
@@ -54,7 +64,8 @@ func TestFailoverAndRestore(t *testing.T) {
 		return err == nil && info["master_link_status"] == "up"
 	})
 	cairn(t, "backup", survivors[0].Addr(), "--name=smoke")
-	for _, n := range nodes {
+	for i, n := range nodes {
+		checkNoLeaks(t, profilers[i])
 		n.Kill()
 	}
 
@@ -62,6 +73,23 @@ func TestFailoverAndRestore(t *testing.T) {
 	cairn(t, "restore", storage, "--at=smoke", "--replace", "--into", restored[0].Addr())
 	verify(t, restored, "before")
 	verify(t, restored, "after")
+}
+
+// checkNoLeaks fails the test if a node has goroutines that can never be unblocked.
+func checkNoLeaks(t *testing.T, profiler string) {
+	t.Helper()
+	request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+profiler+"/debug/pprof/goroutineleak?debug=1", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	response, err := http.DefaultClient.Do(request)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer response.Body.Close()
+	if profile, err := io.ReadAll(response.Body); err != nil || !strings.HasPrefix(string(profile), "goroutineleak profile: total 0\n") {
+		t.Errorf("got leaked goroutines, want none: %v\n%s", err, profile)
+	}
 }
 
 // awaitReplicatedPrimary returns a primary once its replica has acknowledged all its writes.
