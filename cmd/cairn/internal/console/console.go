@@ -14,6 +14,7 @@ import (
 	"context"
 	"embed"
 	"encoding/json"
+	jsonv2 "encoding/json/v2"
 	"errors"
 	"io/fs"
 	"log/slog"
@@ -209,8 +210,9 @@ const maxBody = 1 << 20
 
 func read(r *http.Request, into any) error { return readUpTo(r, into, maxBody) }
 
+// readUpTo rejects text that is not valid Unicode. Replacing it would change a key or a value.
 func readUpTo(r *http.Request, into any, limit int64) error {
-	if err := json.NewDecoder(http.MaxBytesReader(nil, r.Body, limit)).Decode(into); err != nil {
+	if err := jsonv2.UnmarshalRead(http.MaxBytesReader(nil, r.Body, limit), into, jsonv2.MatchCaseInsensitiveNames(true)); err != nil {
 		return httpError{http.StatusBadRequest, "invalid request: " + err.Error()}
 	}
 	return nil

@@ -322,6 +322,9 @@ func TestOneNode(t *testing.T) {
 	if got := v.failure("command", m{"line": "MONITOR"}); !strings.Contains(got, "cairn cli") {
 		t.Error(got)
 	}
+	if got := v.failure("command", m{"line": json.RawMessage(`"SET half \ud83d"`)}); !strings.Contains(got, "surrogate") {
+		t.Error(got)
+	}
 	if got := v.failure("node", m{"node": "127.0.0.1:1"}); !strings.Contains(got, "no node of this cluster") {
 		t.Error(got)
 	}
