@@ -4,6 +4,7 @@
 //	go run ./tools/difftest -commands 200000
 //	go run ./tools/difftest -redis "$VALKEY" -events
 //	go run ./tools/difftest -proxy 3
+//	go run ./tools/difftest -redis "$REDIS8" -boundaries -restarts 2 -for 1h
 //
 // A difference is printed with its seed, the shortest sequence found that reproduces it, and both
 // replies. Intended differences are listed in docs/reference/differences.md.
@@ -34,8 +35,11 @@ const maxPrintedSteps = 40
 // options configures a run.
 type options struct {
 	seed       uint64
-	commands   int // total number of commands
-	perCase    int // commands per case; each case starts empty
+	commands   int           // total number of commands
+	duration   time.Duration // if positive, it limits the run instead of commands
+	boundaries bool          // run boundary cases; families then names their shapes
+	audit      bool          // end each case with an audit; see auditor
+	perCase    int           // commands per case; each case starts empty
 	families   []string
 	small      bool // use low packing limits, so that most collections are unpacked
 	restarts   int  // cases between restarts; 0 for two restarts mid-run
@@ -54,6 +58,9 @@ func main() {
 	var selfPlay bool
 	flag.Uint64Var(&o.seed, "seed", rand.Uint64N(1e9), "seed of the first case; case n has seed+n")
 	flag.IntVar(&o.commands, "commands", 200_000, "commands to compare")
+	flag.DurationVar(&o.duration, "for", 0, "run for this long, instead of for a number of commands")
+	flag.BoolVar(&o.boundaries, "boundaries", false, "grow and shrink one value per case across its storage thresholds; implies -audit; -families selects from "+strings.Join(workload.Shapes(oracle.Redis8), ","))
+	flag.BoolVar(&o.audit, "audit", false, "after each case, compare Cairn with its replica, kill it, run \"cairn check\" and compare it with its earlier state")
 	flag.IntVar(&o.perCase, "case", 1000, "commands per case; each case starts with empty servers")
 	flag.StringVar(&names, "families", "", "comma-separated command families: "+strings.Join(workload.Families(), ",")+" (default all)")
 	flag.IntVar(&o.maxDiffs, "max-diffs", 10, "stop after this many kinds of differences")
@@ -72,7 +79,7 @@ func main() {
 	flag.BoolVar(&selfPlay, "self-play", false, "compare Redis with itself, to check the tester")
 	flag.Parse()
 	o.out = os.Stdout
-	o.families = workload.Families()
+	o.families, o.audit = o.validFamilies(), o.audit || o.boundaries
 	if names != "" {
 		o.families = strings.Split(names, ",")
 	}
@@ -85,15 +92,24 @@ func main() {
 	}
 }
 
+func (o options) validFamilies() []string {
+	if o.boundaries {
+		return workload.Shapes(oracle.Redis8)
+	}
+	return workload.Families()
+}
+
 func run(o options, redis string, selfPlay bool, nodes int, both, cairn []string) error {
 	for _, name := range o.families {
-		if !slices.Contains(workload.Families(), name) {
-			return fmt.Errorf("unknown family %q; valid families: %s", name, strings.Join(workload.Families(), ", "))
+		if !slices.Contains(o.validFamilies(), name) {
+			return fmt.Errorf("unknown family %q; valid families: %s", name, strings.Join(o.validFamilies(), ", "))
 		}
 	}
 	switch {
 	case o.proxy.shards > 0 && (nodes > 0 || selfPlay):
 		return errors.New("-proxy cannot be combined with -cluster or -self-play")
+	case o.audit && (o.proxy.shards > 0 || nodes > 0 || selfPlay):
+		return errors.New("-audit and -boundaries need a standalone Cairn")
 	case o.proxy.shards == 0 && o.proxy != proxySetup{}:
 		return errors.New("-namespace and -split-transactions need -proxy")
 	case o.proxy.shards > 1 && o.events:
@@ -137,6 +153,13 @@ func run(o options, redis string, selfPlay bool, nodes int, both, cairn []string
 		}
 		defer end()
 	}
+	if o.audit {
+		end, err := c.startAudits(o, other.Command[0], dir)
+		if err != nil {
+			return err
+		}
+		defer end()
+	}
 	found, err := c.campaign(o)
 	if err != nil {
 		return fmt.Errorf("%w\n%s", err, c.cairn.node.LogTail(4000))
@@ -153,6 +176,23 @@ func startServer(o testnode.Options) (*server, error) {
 		return nil, err
 	}
 	return &server{node: n}, n.Start()
+}
+
+// startAudits starts the nodes for audits and boundary cases, which run until end is called.
+func (c *comparison) startAudits(o options, program, dir string) (end func(), err error) {
+	if c.auditor, err = startAuditor(program, c.cairn.node, filepath.Join(dir, "replica")); err != nil {
+		return nil, err
+	}
+	if !o.boundaries {
+		return c.auditor.replica.Kill, nil
+	}
+	reference, err := startServer(testnode.CairnOptions(program, filepath.Join(dir, "reference"), "--enable-debug-command", "yes"))
+	if err != nil {
+		c.auditor.replica.Kill()
+		return nil, err
+	}
+	c.own = &comparison{redis: reference, cairn: c.cairn, oracle: oracle.Redis8, auditor: c.auditor, cairnIsOracle: true}
+	return func() { c.auditor.replica.Kill(); reference.kill() }, nil
 }
 
 // startCluster turns Redis into a single-node cluster and Cairn into a cluster of the given size.
@@ -203,7 +243,7 @@ func (c *comparison) campaign(o options) (int, error) {
 	if c.oracle, err = oracle.Identify(info); err != nil {
 		return 0, err
 	}
-	if !workload.Supports(c.oracle, o.families) {
+	if o.boundaries && len(c.shapes(o.families)) == 0 || !o.boundaries && !workload.Supports(c.oracle, o.families) {
 		return 0, fmt.Errorf("%v has no commands of the families %q", c.oracle, o.families)
 	}
 	c.small = o.small
@@ -218,32 +258,28 @@ func (c *comparison) campaign(o options) (int, error) {
 	if o.events {
 		c.subscribers = &subscribers{}
 	}
+	shapes := c.shapes(o.families)
 	cases := max((o.commands+o.perCase-1)/o.perCase, 2)
-	executed, skipped, found, start := 0, 0, 0, time.Now()
+	executed, skipped, resets, found, start := 0, 0, 0, 0, time.Now()
 	kinds := make(map[string]bool)
 	progress := time.Now()
-	for i := range cases {
-		seed := o.seed + uint64(i)
-		restart := o.restart(i, cases)
-		draw := workload.Options{Seed: seed, Oracle: c.oracle, Families: o.families, Proxy: c.cairn.proxied(), Tags: c.cairn.setup.tags(seed)}
-		draw.Namespace, draw.SplitTransactions = c.cairn.setup.namespace, c.cairn.setup.splitTransactions
-		if cl := c.cairn.cluster; cl != nil {
-			draw.Tags = caseTags(seed)
-			cl.mover.use(slotsOf(draw.Tags))
+	for i := 0; o.duration <= 0 && i < cases || time.Since(start) < o.duration; i++ {
+		seed, by := o.seed+uint64(i), c
+		if o.boundaries && workload.IsOwn(shapeOf(seed, shapes)) {
+			by, c.own.replyStats = c.own, c.replyStats
 		}
-		steps := workload.New(draw).Steps(o.perCase, restart)
-		c.skipped = 0
-		d, err := c.runCase(steps)
+		by.skipped, by.resets = 0, 0
+		steps, d, err := by.runSeed(o, seed, shapes, o.restart(i, cases))
 		if err != nil {
 			return found, fmt.Errorf("seed %d: %w", seed, err)
 		}
-		executed, skipped = executed+len(steps), skipped+c.skipped
+		executed, skipped, resets = executed+len(steps), skipped+by.skipped, resets+by.resets
 		if d != nil {
 			found++
 			// Report only the first difference of each kind.
 			if !kinds[d.kind()] {
 				kinds[d.kind()] = true
-				c.report(o, seed, steps, d)
+				by.report(o, seed, steps, d)
 			}
 			if len(kinds) >= o.maxDiffs {
 				break
@@ -251,14 +287,31 @@ func (c *comparison) campaign(o options) (int, error) {
 		}
 		if time.Since(progress) > 5*time.Second {
 			progress = time.Now()
-			fmt.Fprintf(o.out, "%d of %d commands, %d differences, %v\n", executed, cases*o.perCase, found, time.Since(start).Round(time.Second))
+			fmt.Fprintf(o.out, "%d cases, %d commands, %d differences, %v\n", i+1, executed, found, time.Since(start).Round(time.Second))
 		}
 	}
-	fmt.Fprintf(o.out, "%d commands compared, %d skipped, %d differences from %v, %d resets, seeds from %d, %v\n", executed-skipped, skipped, found, c.oracle, c.resets, o.seed, time.Since(start).Round(time.Millisecond))
+	fmt.Fprintf(o.out, "%d commands compared, %d skipped, %d differences from %v, %d resets, seeds from %d, %v\n", executed-skipped, skipped, found, c.oracle, resets, o.seed, time.Since(start).Round(time.Millisecond))
 	if c.cairn.cluster != nil {
 		fmt.Fprintln(o.out, c.cairn.cluster)
 	}
 	return found, checkSkipped(skipped, executed)
+}
+
+// runSeed generates and runs a case.
+func (c *comparison) runSeed(o options, seed uint64, shapes []string, restart string) ([]step, *difference, error) {
+	if o.boundaries {
+		g := workload.New(workload.Options{Seed: seed, Oracle: c.oracle})
+		return c.runBoundaries(g, shapeOf(seed, shapes), o.perCase, restart)
+	}
+	draw := workload.Options{Seed: seed, Oracle: c.oracle, Families: o.families, Proxy: c.cairn.proxied(), Tags: c.cairn.setup.tags(seed)}
+	draw.Namespace, draw.SplitTransactions = c.cairn.setup.namespace, c.cairn.setup.splitTransactions
+	if cl := c.cairn.cluster; cl != nil {
+		draw.Tags = caseTags(seed)
+		cl.mover.use(slotsOf(draw.Tags))
+	}
+	steps := workload.New(draw).Steps(o.perCase, restart)
+	d, err := c.runCase(steps)
+	return steps, d, err
 }
 
 // restart returns the kind of restart for case i, or "" for none.

@@ -149,6 +149,11 @@ type comparison struct {
 	replyStats  replyStats             // nil unless requested
 	recent      []differences.Exchange // the commands whose notifications are compared next
 	subscribers *subscribers           // nil unless notifications are compared
+	auditor     *auditor               // nil unless cases end with an audit
+	// own compares Cairn with a second Cairn that never crashes, for the types that the oracle
+	// lacks. It is nil unless there are boundary cases.
+	own           *comparison
+	cairnIsOracle bool // set in own
 }
 
 // prepare empties both servers and opens new connections.
@@ -212,7 +217,16 @@ func (c *comparison) runCase(steps []step) (*difference, error) {
 	if d, err := c.run(steps, 0); d != nil || err != nil {
 		return d, err
 	}
-	return c.compareState(len(steps))
+	return c.endCase(len(steps))
+}
+
+// endCase compares the data that a case has left. index is that of the returned difference.
+func (c *comparison) endCase(index int) (*difference, error) {
+	d, err := c.compareState(index)
+	if d != nil || err != nil || c.auditor == nil {
+		return d, err
+	}
+	return c.auditor.audit(index)
 }
 
 // run executes the steps. base is the index of the first step in reports.

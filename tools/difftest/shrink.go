@@ -10,6 +10,10 @@ import (
 // removes progressively smaller ranges (delta debugging) until the time budget is spent.
 func (c *comparison) shrink(steps []step, d *difference, budget time.Duration) ([]step, *difference) {
 	deadline := time.Now().Add(budget)
+	if auditor := c.auditor; d.index < len(steps) { // a reply differs, and audits are slow
+		c.auditor = nil
+		defer func() { c.auditor = auditor }()
+	}
 	steps = steps[:min(d.index+1, len(steps))]
 	for size := max(len(steps)/2, 1); ; size /= 2 {
 		for from := 0; from < len(steps); {

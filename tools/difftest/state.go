@@ -51,6 +51,9 @@ func (c *comparison) keySteps(keys []string) []step {
 		steps = append(steps, command("TYPE", k), command("GET", k), command("PEXPIRETIME", k), command("OBJECT", "ENCODING", k),
 			command("HGETALL", k), command("HLEN", k), command("LRANGE", k, "0", "-1"), command("ZRANGE", k, "0", "-1", "WITHSCORES"),
 			command("SMEMBERS", k), command("SCARD", k), command("XINFO", "STREAM", k, "FULL", "COUNT", "0"), command("XRANGE", k, "-", "+"))
+		if c.cairnIsOracle {
+			steps = append(steps, command("DEBUG", "DIGEST-VALUE", k))
+		}
 		steps = append(steps, c.arraySteps(0, k)...)
 		steps = append(steps, c.vectorSetSteps(k)...)
 		if c.oracle != oracle.Redis7 {

@@ -34,6 +34,11 @@ func (g *Generator) letterCase(s string) string {
 
 // draw returns a random value for the named placeholder.
 func (g *Generator) draw(name string) string {
+	if g.local != nil {
+		if value, ok := g.local(name); ok {
+			return value
+		}
+	}
 	if pool, ok := pools[name]; ok {
 		if slices.Contains(keyPools, name) {
 			// Favor the first keys, so that commands are likely to find data.

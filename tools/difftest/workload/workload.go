@@ -1,7 +1,8 @@
 // Package workload generates seeded random commands for Redis, Valkey and Cairn.
 //
 // [Generator.Steps] returns test cases for the differential tester, whose replies are
-// deterministic. [Generator.Write] returns writes for tests that only need changing data.
+// deterministic, and [Generator.Boundaries] runs cases at the storage thresholds of each type.
+// [Generator.Write] returns writes for tests that only need changing data.
 package workload
 
 import (
@@ -59,6 +60,9 @@ type Generator struct {
 	// restarts is set if the servers restart in this case. Redis then encodes its data again,
 	// with the size limits that it starts with.
 	restarts bool
+
+	// local, if set, defines placeholders that take precedence over the pools.
+	local func(name string) (value string, ok bool)
 
 	writes *weighted // the lines that only Write uses, parsed on first use
 }
