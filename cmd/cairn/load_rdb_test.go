@@ -248,18 +248,17 @@ func TestLoadTruncatedTransaction(t *testing.T) {
 	}
 }
 
-// TestLoadIntoReleased checks that a node of the last release, which lacks the command for loading
-// values, receives the same keys.
-func TestLoadIntoReleased(t *testing.T) {
+// TestLoadIntoRedis checks that a server without Cairn's command for loading values receives the
+// same keys.
+func TestLoadIntoRedis(t *testing.T) {
 	testnode.Parallel(t)
-	binary := testnode.ReleasedBinary(t)
 	source := testnode.StartRedis(t, "--enable-debug-command", "yes", "--appendonly", "no")
 	redis := dial(t, source)
 	pipeline(t, redis, samples())
 	mustReply(t, redis, "SELECT", "0")
 	poll.Until(t, "a key expires", func() bool { return mustReply(t, redis, "EXISTS", "gone").Int() == 0 })
 	mustReply(t, redis, "SAVE")
-	target := testnode.Start(t, testnode.CairnOptions(binary, t.TempDir(), "--enable-debug-command", "yes"))
+	target := testnode.StartRedis(t, "--enable-debug-command", "yes", "--appendonly", "no")
 	cairn(t, exitOK, "load", filepath.Join(source.Dir, "dump.rdb"), "--addr", target.Addr())
 	sameKeys(t, redis, dial(t, target))
 }

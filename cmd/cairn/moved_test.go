@@ -10,8 +10,8 @@ import (
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
-// TestAllNodesMove restarts all nodes, one of them from the last release, at new addresses, as
-// happens with containers. They must find each other by host name and receive leases again.
+// TestAllNodesMove restarts all nodes at new addresses, as happens with containers. They must find
+// each other by host name and receive leases again, although one of them resolves no names.
 func TestAllNodesMove(t *testing.T) {
 	testnode.Parallel(t)
 	names := testnode.NewDNSServer(t)
@@ -23,11 +23,11 @@ func TestAllNodesMove(t *testing.T) {
 			"--cluster-enabled", "yes", "--cluster-node-timeout", testnode.NodeTimeout, "--cluster-announce-hostname", fmt.Sprintf("node-%d.test", i),
 			"--cluster-preferred-endpoint-type", "hostname",
 		}
-		program := testnode.ReleasedBinary(t)
-		if i < 2 {
-			program, args = testnode.Binary(t), append(args, "--cluster-dns-server", names.Addr)
+		dns := names
+		if i == 2 {
+			dns = testnode.NewDNSServer(t) // knows no names
 		}
-		n := testnode.Start(t, testnode.CairnOptions(program, filepath.Join(t.TempDir(), "node"), args...))
+		n := testnode.Start(t, testnode.CairnOptions(testnode.Binary(t), filepath.Join(t.TempDir(), "node"), append(args, "--cluster-dns-server", dns.Addr)...))
 		nodes = append(nodes, n)
 	}
 	if err := testnode.FormCluster(nodes, time.Minute); err != nil {

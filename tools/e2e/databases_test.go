@@ -3,7 +3,6 @@ package e2e
 import (
 	"errors"
 	"fmt"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
@@ -37,22 +36,19 @@ func TestSlotsMoveWithTheirDatabases(t *testing.T) {
 			t.Errorf("%d of %d writes have failed: %v", len(failed), written, failed)
 		}
 	}
-	// These nodes have only database 0.
-	others := []*testnode.Node{testnode.StartClusterNodes(t, 1)[0], startReleasedNode(t)}
-	for _, n := range others {
-		do(t, n, "CLUSTER", "MEET", nodes[0].Host(), strconv.Itoa(nodes[0].Port))
-		poll.Succeeds(t, time.Minute, func() error {
-			v, err := nodes[0].Do("CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", "7", "7", "NODE", idOf(t, n))
-			return errors.Join(err, v.Err())
-		})
-		var m map[string]string
-		poll.Within(t, "the migration ends", time.Minute, func() bool { m = migrations(t, nodes[0])[0]; return m["state"] == "failed" || m["state"] == "success" })
-		if m["state"] != "failed" || !strings.Contains(m["message"], "keys in database 3, and the target has 1") {
-			t.Errorf("the migration to a node with one database ended with %v", m)
-		}
+	other := testnode.StartClusterNodes(t, 1)[0] // has only database 0
+	do(t, other, "CLUSTER", "MEET", nodes[0].Host(), strconv.Itoa(nodes[0].Port))
+	poll.Succeeds(t, time.Minute, func() error {
+		v, err := nodes[0].Do("CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", "7", "7", "NODE", idOf(t, other))
+		return errors.Join(err, v.Err())
+	})
+	var m map[string]string
+	poll.Within(t, "the migration ends", time.Minute, func() bool { m = migrations(t, nodes[0])[0]; return m["state"] == "failed" || m["state"] == "success" })
+	if m["state"] != "failed" || !strings.Contains(m["message"], "keys in database 3, and the target has 1") {
+		t.Errorf("the migration to a node with one database ended with %v", m)
 	}
 	// redis-cli fails while a new node has not learned the owners of all slots.
-	all := append(nodes, others...)
+	all := append(nodes, other)
 	if err := testnode.WaitClusterOK(all, time.Minute); err != nil {
 		t.Fatal(err)
 	}
@@ -64,11 +60,6 @@ func TestSlotsMoveWithTheirDatabases(t *testing.T) {
 	}
 	manage(t, "fix", nodes[0].Addr(), "--cluster-yes")
 	checkCluster(t, all)
-}
-
-func startReleasedNode(t *testing.T) *testnode.Node {
-	t.Helper()
-	return testnode.Start(t, testnode.CairnOptions(testnode.ReleasedBinary(t), filepath.Join(t.TempDir(), "released"), "--cluster-enabled", "yes"))
 }
 
 func inDatabase(t *testing.T, n *testnode.Node, db int) *wire.Conn {

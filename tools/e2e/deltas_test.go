@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"errors"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -65,68 +66,40 @@ func TestMigratingSlotLogsWholeValues(t *testing.T) {
 	poll.Until(t, "deltas are logged again", logsDelta)
 }
 
-// TestDeltasWithAnOldRelease attaches an old replica to a primary that has logged deltas, and then
-// downgrades the primary.
-func TestDeltasWithAnOldRelease(t *testing.T) {
+// TestLeavingFormat4 restores a backup with deltas, and returns a directory to its data's format.
+func TestLeavingFormat4(t *testing.T) {
 	testnode.Parallel(t)
-	testnode.EachRelease(t, testDeltasWithAnOldRelease)
-}
-
-func testDeltasWithAnOldRelease(t *testing.T, old string) {
-	program, url, dir := testnode.Binary(t), "file://"+t.TempDir(), t.TempDir()
-	primary := testnode.StartCairn(t, "--backup-url", url, "--backup-recipients", "none")
-	b := &backedUp{t: t, node: primary}
-	write := func(round int) { mustPipeline(t, inDatabase(t, primary, 0), format4Writes(round)) }
-	write(0)
-	b.backup("before")
-	write(1)
-	if info, err := primary.Info("engine"); err != nil || info["engine_directory_format"] != "4" {
-		t.Fatalf("got the directory format %s, %v", info["engine_directory_format"], err)
-	}
-	awaitFormat(t, primary, 1)
-	replica := testnode.Start(t, testnode.CairnOptions(old, filepath.Join(dir, "replica"), "--replicaof", primary.Host(), strconv.Itoa(primary.Port)))
-	for round := 2; round <= 3; round++ {
-		poll.Until(t, "the link is up", func() bool { return replicationField(t, replica, "master_link_status") == "up" })
-		if round == 2 {
-			replica.Kill()
-		}
-		if write(round); round == 2 {
-			if err := replica.Start(); err != nil {
-				t.Fatal(err)
-			}
+	program, url, restored := testnode.Binary(t), "file://"+t.TempDir(), filepath.Join(t.TempDir(), "restored")
+	n := testnode.StartCairn(t, "--backup-url", url, "--backup-recipients", "none")
+	wantDirectoryFormat := func(want string) {
+		t.Helper()
+		if info, err := n.Info("engine"); err != nil || info["engine_directory_format"] != want {
+			t.Fatalf("got the directory format %s, %v; want %s", info["engine_directory_format"], err, want)
 		}
 	}
-	awaitReplicaOf(t, primary, replica)
-	if info, err := primary.Info("stats"); err != nil || info["sync_full"] != "1" {
-		t.Errorf("got %s full syncs, %v; want 1", info["sync_full"], err)
-	}
-	want := format4State(t, primary)
+	mustPipeline(t, inDatabase(t, n, 0), format4Writes(0))
+	(&backedUp{t: t, node: n}).backup("before")
+	mustPipeline(t, inDatabase(t, n, 0), format4Writes(1))
+	wantDirectoryFormat("4")
+	awaitFormat(t, n, 1)
+	want := format4State(t, n)
 	wantState := func(name string, n *testnode.Node) {
 		if got := format4State(t, n); got != want {
 			t.Errorf("%s has\n%swant\n%s", name, got, want)
 		}
 	}
-	wantState("the replica", replica)
 
-	do(t, primary, "CONFIG", "SET", "log-deltas", "no")
-	if err := primary.Stop(time.Minute); err != nil {
+	do(t, n, "CONFIG", "SET", "log-deltas", "no")
+	if err := errors.Join(n.Stop(time.Minute), n.Start()); err != nil {
 		t.Fatal(err)
 	}
-	wantFailure(t, "a newer version of Cairn", old, "restore", url, filepath.Join(dir, "rejected"))
-	cairn(t, program, "restore", url, filepath.Join(dir, "restored"))
-	wantState("the restored node", testnode.Start(t, testnode.CairnOptions(program, filepath.Join(dir, "restored"))))
+	wantDirectoryFormat("1")
+	wantState("the restarted node", n)
+	cairn(t, program, "restore", url, restored)
+	wantState("the restored node", testnode.Start(t, testnode.CairnOptions(program, restored)))
 	target := testnode.StartCairn(t)
 	cairn(t, program, "restore", url, "--into", target.Addr(), "--replace", "--key", "text")
-	if do(t, target, "GET", "text") != do(t, replica, "GET", "text") {
+	if do(t, target, "GET", "text") != do(t, n, "GET", "text") {
 		t.Error("the restored key differs")
 	}
-	cairn(t, old, "check", primary.Dir)
-	primary.SetProgram(old)
-	if err := primary.Start(); err != nil {
-		t.Fatal(err)
-	}
-	wantState("the downgraded primary", primary)
-	write(4)
-	b.backup("after")
-	cairn(t, old, "restore", url, filepath.Join(dir, "after"), "--at", "after")
 }

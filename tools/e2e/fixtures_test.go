@@ -52,7 +52,7 @@ func TestFixturesOfReleases(t *testing.T) {
 		buildFixture(t, format4Path, testnode.Binary(t), format4Writes, format4Reads)
 	}
 	if mustRecord(t, format3Path) {
-		buildFixture(t, format3Path, testnode.Releases[3].Binary(t), format3Writes, format3Reads)
+		buildFixture(t, format3Path, testnode.Format3Release.Binary(t), format3Writes, format3Reads)
 	}
 	if mustRecord(t, format2Path) {
 		buildFixture(t, format2Path, testnode.Format2Release.Binary(t), format2Writes, format2Reads())

@@ -152,11 +152,7 @@ func TestShardChannelsFollowTheirSlot(t *testing.T) {
 // and this build.
 func TestPubSubWithLastRelease(t *testing.T) {
 	testnode.Parallel(t)
-	testnode.EachRelease(t, testPubSubWithLastRelease)
-}
-
-func testPubSubWithLastRelease(t *testing.T, old string) {
-	u := newUpgrade(t, old)
+	u := newUpgrade(t, testnode.ReleasedBinary(t))
 	for _, program := range []string{u.old, u.new, u.new} {
 		u.add(program)
 	}

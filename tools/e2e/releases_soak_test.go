@@ -3,67 +3,68 @@
 package e2e
 
 import (
+	"errors"
+	"path/filepath"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/cairndb/cairn/tools/poll"
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
-// TestUpgradeFromFormat2 is TestUpgradeFromTheLastRelease for the last release without format 3.
-func TestUpgradeFromFormat2(t *testing.T) {
-	testnode.Parallel(t)
-	testRollingUpgrade(t, testnode.Format2Release.Binary(t), 2)
+// awaitRejection waits until n's log names a node whose release is too old.
+func awaitRejection(t *testing.T, n *testnode.Node, name string) {
+	t.Helper()
+	poll.Until(t, "the log names "+name, func() bool { return strings.Contains(n.Log(), name+" runs a release before 1.0.0-rc.1") })
 }
 
-// TestAllReleasesInOneCluster runs a shard on each release and on this build, each with a replica
-// of the next version. While clients write, slots migrate in both directions between all versions,
-// and every shard fails over.
-func TestAllReleasesInOneCluster(t *testing.T) {
+func TestOlderReleaseCannotJoin(t *testing.T) {
 	testnode.Parallel(t)
-	var programs []string
-	for _, r := range testnode.Releases {
-		programs = append(programs, r.Binary(t))
+	u := newUpgrade(t, testnode.Format3Release.Binary(t))
+	old, met, meeting := u.add(u.old), u.add(u.new), u.add(u.new)
+	do(t, old, "CLUSTER", "MEET", met.Host(), strconv.Itoa(met.Port))
+	do(t, meeting, "CLUSTER", "MEET", old.Host(), strconv.Itoa(old.Port))
+	for _, n := range []*testnode.Node{met, meeting} {
+		awaitRejection(t, n, idOf(t, old)+" ("+old.Addr()+")")
+		if nodes := do(t, n, "CLUSTER", "NODES"); strings.Contains(nodes, idOf(t, old)) {
+			t.Errorf("the old node has joined:\n%s", nodes)
+		}
 	}
-	u := newUpgrade(t, programs[0])
-	programs = append(programs, u.new)
-	var primaries, replicas []*testnode.Node
-	for _, program := range programs {
-		primaries = append(primaries, u.add(program))
-	}
+}
+
+func TestOlderReleaseCannotReplicate(t *testing.T) {
+	testnode.Parallel(t)
+	primary := testnode.StartCairn(t)
+	replica := testnode.Start(t, testnode.CairnOptions(testnode.Format3Release.Binary(t), filepath.Join(t.TempDir(), "replica"),
+		"--replicaof", primary.Host(), strconv.Itoa(primary.Port)))
+	awaitRejection(t, replica, "replica "+replica.Addr())
+}
+
+// TestUpgradeOfStoppedCluster upgrades a cluster whose release is too old for a rolling upgrade.
+func TestUpgradeOfStoppedCluster(t *testing.T) {
+	testnode.Parallel(t)
+	u := newUpgrade(t, testnode.Format3Release.Binary(t))
+	a, b := u.add(u.old), u.add(u.old)
 	if err := testnode.FormCluster(u.nodes, time.Minute); err != nil {
 		t.Fatal(err)
 	}
-	for i, primary := range primaries {
-		replicas = append(replicas, u.addReplica(programs[(i+1)%len(programs)], primary))
+	replicas := []*testnode.Node{u.addReplica(u.old, a), u.addReplica(u.old, b)}
+	writeNewTypes(t, a)
+	awaitReplicaOf(t, a, replicas[0])
+	var err error
+	for _, n := range append(replicas, a, b) {
+		err = errors.Join(err, n.Stop(time.Minute))
+		n.SetProgram(u.new)
 	}
-	if err := testnode.WaitVoters(u.nodes, 5, time.Minute); err != nil {
+	for _, n := range u.nodes {
+		err = errors.Join(err, n.Start())
+	}
+	if err != nil {
 		t.Fatal(err)
 	}
-	w := &writers{t: t, steady: true}
-	w.start(u.nodes, 4, false)
-
-	for i, from := range primaries {
-		first := i * testnode.Slots / len(primaries)
-		for _, to := range primaries[i+1:] {
-			moveSlots(t, from, to, first, first+99)
-			moveSlots(t, to, from, first, first+99)
-		}
-	}
-	for i, n := range primaries {
-		l, channel := newSubscriber(t, n), "news"+strconv.Itoa(i)
-		l.wantReply("*[", "SUBSCRIBE", channel)
-		for from, publisher := range primaries {
-			do(t, publisher, "PUBLISH", channel, strconv.Itoa(from))
-			l.wantMessage("message " + channel + " " + strconv.Itoa(from))
-		}
-	}
-	for _, replica := range replicas {
-		u.promote(replica)
-	}
-
-	if written, failed := w.end(); len(failed) > 0 || written == 0 {
-		t.Errorf("%d of %d writes have failed: %v", len(failed), written, failed)
-	}
+	u.awaitSynced()
+	wantNewTypes(t, u.nodes[ownerOf(t, u.nodes, 0, 0)])
 	checkCluster(t, u.nodes)
 }

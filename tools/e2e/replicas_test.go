@@ -14,11 +14,7 @@ import (
 // release and this build, including while messages are published.
 func TestReplicasOfTheLastRelease(t *testing.T) {
 	testnode.Parallel(t)
-	testnode.EachRelease(t, testReplicasOfTheLastRelease)
-}
-
-func testReplicasOfTheLastRelease(t *testing.T, old string) {
-	now := testnode.Binary(t)
+	old, now := testnode.ReleasedBinary(t), testnode.Binary(t)
 	for name, programs := range map[string][2]string{"old follows new": {now, old}, "new follows old": {old, now}} {
 		t.Run(name, func(t *testing.T) {
 			testnode.Parallel(t)

@@ -93,6 +93,12 @@ func (u *upgrade) replace(n *testnode.Node, program string) {
 	if info, err := n.Info("replication"); err != nil || info["role"] != "slave" {
 		u.t.Fatalf("port %d is not a replica: %v %v", n.Port, info["role"], err)
 	}
+	u.restart(n, program)
+}
+
+// restart stops a node gracefully, and starts it with another binary.
+func (u *upgrade) restart(n *testnode.Node, program string) {
+	u.t.Helper()
 	if err := n.Stop(time.Minute); err != nil {
 		u.t.Fatal(err)
 	}
@@ -120,18 +126,7 @@ func (u *upgrade) promote(to *testnode.Node) {
 // a primary.
 func TestUpgradeFromTheLastRelease(t *testing.T) {
 	testnode.Parallel(t)
-	testRollingUpgrade(t, testnode.Releases[len(testnode.Releases)-1].Binary(t), 2)
-}
-
-// TestUpgradeAcrossFormats does the same with earlier releases. The types of data format 2 must be
-// rejected until the last node is upgraded.
-func TestUpgradeAcrossFormats(t *testing.T) {
-	testnode.Parallel(t)
-	testnode.EachFormat1Release(t, func(t *testing.T, old string) { testRollingUpgrade(t, old, 1) })
-}
-
-func testRollingUpgrade(t *testing.T, old string, oldFormat int) {
-	u := newUpgrade(t, old)
+	u := newUpgrade(t, testnode.ReleasedBinary(t))
 	a, b := u.add(u.old), u.add(u.old)
 	if err := testnode.FormCluster(u.nodes, time.Minute); err != nil {
 		t.Fatal(err)
@@ -145,6 +140,7 @@ func testRollingUpgrade(t *testing.T, old string, oldFormat int) {
 	}
 	w := &writers{t: t, steady: true}
 	w.start(u.nodes, 4, false)
+	l := startLedger(t, u.nodes)
 
 	u.replace(a2, u.new)                 // new replicates from old
 	u.promote(a2)                        // old replicates from new
@@ -152,11 +148,7 @@ func testRollingUpgrade(t *testing.T, old string, oldFormat int) {
 	moveSlots(t, b, a2, 0, 99)           // migration from old to new
 	newcomer := u.addReplica(u.new, b)   // full sync from old to new
 	straggler := u.addReplica(u.old, a2) // full sync from new to old
-	if oldFormat == 1 {
-		wantNewTypesRejected(t, a2, "does not read format 2")
-	} else {
-		writeNewTypes(t, a2)
-	}
+	writeNewTypes(t, a2)
 	for _, n := range []*testnode.Node{b2, straggler, a} {
 		u.replace(n, u.new)
 	}
@@ -178,14 +170,10 @@ func testRollingUpgrade(t *testing.T, old string, oldFormat int) {
 		u.replace(a, u.new)
 	}
 	u.promote(b2)
-	if oldFormat == 1 {
-		u.upgradeLastNode(b, a2)
-		u.checkOldNodesAreRejected(a2, a, b2)
-	} else {
-		u.replace(b, u.new)
-		wantNewTypes(t, a2)
-	}
+	u.replace(b, u.new)
+	wantNewTypes(t, a2)
 
+	l.check()
 	written, failed := w.end()
 	if len(failed) > 0 {
 		t.Errorf("%d of %d writes have failed: %v", len(failed), written, failed[0])
@@ -200,45 +188,28 @@ func testRollingUpgrade(t *testing.T, old string, oldFormat int) {
 	checkCluster(t, u.nodes)
 }
 
-// upgradeLastNode upgrades the last old node, which is a replica. Until then, not even the primary
-// of another shard may raise its data format.
-func (u *upgrade) upgradeLastNode(last, primary *testnode.Node) {
-	t, id := u.t, idOf(u.t, last)
-	wantNewTypesRejected(t, primary, id)
-	if err := last.Stop(time.Minute); err != nil {
+// TestUpgradeByRestarts restarts one node after another with this build, as a service manager does,
+// and starts with the primaries. Every acknowledged write must survive.
+func TestUpgradeByRestarts(t *testing.T) {
+	testnode.Parallel(t)
+	u := newUpgrade(t, testnode.ReleasedBinary(t))
+	a, b := u.add(u.old), u.add(u.old)
+	if err := testnode.FormCluster(u.nodes, time.Minute); err != nil {
 		t.Fatal(err)
 	}
-	wantNewTypesRejected(t, primary, id)
-	last.SetProgram(u.new)
-	if err := last.Start(); err != nil {
+	u.addReplica(u.old, a)
+	u.addReplica(u.old, b)
+	if err := testnode.WaitVoters(u.nodes, 3, time.Minute); err != nil {
 		t.Fatal(err)
 	}
-	u.awaitSynced()
-	writeNewTypes(t, primary)
-}
-
-// checkOldNodesAreRejected checks that a slot with data of format 2 can migrate to an upgraded
-// node, but not to a node of the old release. Its arguments are the primary of slot 0, which has
-// format 2, its replica, and the primary of a shard that still has format 1.
-func (u *upgrade) checkOldNodesAreRejected(primary, replica, other *testnode.Node) {
-	t := u.t
-	awaitFormat(t, replica, 2)
-	awaitFormat(t, other, 1)
-	moveSlots(t, primary, other, 0, 0)
-	awaitFormat(t, other, 2)
-	wantNewTypes(t, other)
-
-	old := u.add(u.old)
-	do(t, old, "CLUSTER", "MEET", other.Host(), strconv.Itoa(other.Port))
-	u.awaitSynced()
-	requestMigration(t, other, old, 0, 0)
-	poll.Succeeds(t, time.Minute, func() error {
-		if m := migrations(t, other)[0]; m["state"] != "failed" || !strings.Contains(m["message"], "upgrade the target") {
-			return fmt.Errorf("migration to an old node: %v", m)
-		}
-		return nil
-	})
-	wantNewTypes(t, other)
+	l := startLedger(t, u.nodes)
+	for _, n := range u.nodes {
+		l.awaitWrites()
+		u.restart(n, u.new)
+	}
+	l.awaitWrites()
+	l.check()
+	checkCluster(t, u.nodes)
 }
 
 func slotOf(t *testing.T, n *testnode.Node, key string) int {

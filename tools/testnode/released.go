@@ -12,54 +12,28 @@ import (
 	"runtime"
 	"sync"
 	"testing"
-
-	"github.com/cairndb/cairn/tools/soak"
 )
 
-// A Release is the commit of a release from which upgrades to this build must work.
+// A Release is a commit whose data directories and backups this build must open.
 type Release string
 
-// Releases lists the baselines of the release tests, oldest first.
+const (
+	// Format2Release is the first release with data format 2, and Format3Release that with format 3.
+	Format2Release Release = "009feef1dbc102048dbc86869f1dbc181a3e50e6"
+	Format3Release Release = "900e4e4d05e9f9f3ae12d01b250158cba7821f39"
+	// LastRelease is the only release that can be in a cluster with this build.
+	LastRelease Release = "a816b5833ee000cc88f03a5444bf7addd1191ef8"
+)
+
+// Releases lists the releases that have fixtures, oldest first.
 var Releases = []Release{
 	"4c2ce1580511764ad086a950612a33ec473307ef",
 	"8419347df7b0262f12125c2ad0dacca8fbf36224",
-	"009feef1dbc102048dbc86869f1dbc181a3e50e6",
-	"900e4e4d05e9f9f3ae12d01b250158cba7821f39",
+	Format2Release, Format3Release, LastRelease,
 }
-
-// format1Releases are the releases that do not read data format 2.
-var format1Releases = Releases[:2]
-
-// Format2Release is the last release that does not read data format 3.
-var Format2Release = Releases[2]
 
 // String returns the abbreviated commit.
 func (r Release) String() string { return string(r[:7]) }
-
-// EachRelease runs a parallel subtest with the binary of each release. Building one takes minutes
-// of CPU time, so only a soak run includes releases other than the newest.
-func EachRelease(t *testing.T, test func(t *testing.T, program string)) {
-	t.Helper()
-	runReleases(t, soak.Size(Releases[len(Releases)-1:], Releases), test)
-}
-
-// EachFormat1Release is EachRelease for the releases that do not read data format 2. Outside of a
-// soak run it uses only the oldest, which other tests need too; see ReleasedBinary.
-func EachFormat1Release(t *testing.T, test func(t *testing.T, program string)) {
-	t.Helper()
-	runReleases(t, soak.Size(format1Releases[:1], format1Releases), test)
-}
-
-func runReleases(t *testing.T, releases []Release, test func(t *testing.T, program string)) {
-	t.Helper()
-	for _, r := range releases {
-		program := r.Binary(t) // without the Git history, the whole test is skipped
-		t.Run(r.String(), func(t *testing.T) {
-			Parallel(t)
-			test(t, program)
-		})
-	}
-}
 
 // Source extracts the source of the release from the Git history into a temporary directory of the
 // test, and returns the directory.
@@ -151,8 +125,8 @@ func (r Release) Build() (string, error) {
 // releaseBuilds maps each Release to the function that builds it once.
 var releaseBuilds sync.Map
 
-// Binary builds the release from the Git history and returns the path of the binary. Outside of a
-// soak run, tests use only the oldest and the newest release.
+// Binary builds the release from the Git history and returns the path of the binary. A build takes
+// minutes of CPU time, so only soak runs and the writing of fixtures may use any but LastRelease.
 func (r Release) Binary(t testing.TB) string {
 	t.Helper()
 	needsMoreThanGo(t, "an earlier release")
@@ -164,9 +138,8 @@ func (r Release) Binary(t testing.TB) string {
 	return path
 }
 
-// ReleasedBinary returns the binary of the oldest release, for a test of a node that lacks a later
-// feature.
+// ReleasedBinary returns the binary of LastRelease.
 func ReleasedBinary(t testing.TB) string {
 	t.Helper()
-	return Releases[0].Binary(t)
+	return LastRelease.Binary(t)
 }

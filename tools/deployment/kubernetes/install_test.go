@@ -5,6 +5,8 @@ package kubernetes
 import (
 	"path/filepath"
 	"testing"
+
+	"github.com/cairndb/cairn/tools/testnode"
 )
 
 func TestInstallAndRestart(t *testing.T) {
@@ -28,7 +30,7 @@ func TestRepeatFailedInstall(t *testing.T) {
 
 func TestUpgradeFromPreviousRelease(t *testing.T) {
 	r := newRelease(t, newNamespace(t), "db")
-	r.chart = filepath.Join(previousRelease.Source(t), "tools", "helm", "cairn")
+	r.chart = filepath.Join(testnode.LastRelease.Source(t), "tools", "helm", "cairn")
 	r.install(shape{1, 2}, "image.tag=previous")
 	w := r.startWriter()
 

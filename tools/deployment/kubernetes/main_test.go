@@ -30,8 +30,6 @@ const (
 )
 
 var (
-	previousRelease = testnode.Releases[len(testnode.Releases)-1]
-
 	images       struct{ Current, Previous kube.Image }
 	options      kube.Options
 	startCluster = sync.OnceValues(func() (*kube.Cluster, error) { return kube.Start(options) })
@@ -87,7 +85,7 @@ func buildImages(dir string) error {
 
 	source, target := os.Getenv("CAIRN_PREVIOUS_BINARY"), filepath.Join(layer, built.Entrypoint[0])
 	if source == "" {
-		if source, err = previousRelease.Build(); err != nil {
+		if source, err = testnode.LastRelease.Build(); err != nil {
 			return err
 		}
 	}
