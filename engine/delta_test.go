@@ -68,11 +68,6 @@ func TestDeltasNeedPermission(t *testing.T) {
 	wantPrepend(t, s, "full disk", false)
 	full.on.Store(false)
 	s.deltas.verdict.Store(nil)
-	s.NoteReplication()
-	noError(t, errors.Join(s.Follow(), s.Promote()))
-	s.SuspendDeltas()
-	wantPrepend(t, s, "before replicas have connected", false)
-	s.deltas.verdict.Store(nil)
 	release := s.LogWholeValues([]uint16{key("k").Slot})
 	wantPrepend(t, s, "migration", false)
 	release()
@@ -84,7 +79,7 @@ func TestDeltasNeedPermission(t *testing.T) {
 		t.Errorf("tail with a delta: got %v, want ErrExportAgain", err)
 	}
 	veto = errOldNode
-	s.SuspendDeltas()
+	s.deltas.verdict.Store(nil)
 	wantPrepend(t, s, "later veto", false)
 	if err := setFormat2Key(s); !errors.Is(err, ErrFormatVetoed) || s.SlotFormat() != 1 {
 		t.Errorf("deltas have raised the format of the data to %d: %v", s.SlotFormat(), err)

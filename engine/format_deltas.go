@@ -22,9 +22,6 @@ const (
 	verdictLifetime = 100 * time.Millisecond
 	// announceRetry is the time between attempts to write the version file.
 	announceRetry = 10 * time.Second
-	// replicaGrace delays the first delta of a new primary that has replicated before, so that
-	// older replicas can connect and veto it.
-	replicaGrace = time.Minute
 	// maxStaleBytes is the value of stale.Set.MaxBytes after recovery.
 	maxStaleBytes = 1 << 20
 )
@@ -56,10 +53,6 @@ func (s *Store) SetLogDeltas(enabled bool) {
 		_, _ = s.deltas.seal() // lets Close keep the log from here on; it seals again if necessary
 	}
 }
-
-// SuspendDeltas stops the logging of deltas until the callback of OnFormatRaise has been asked
-// again. A commit in progress may still log some. For the server.
-func (s *Store) SuspendDeltas() { s.deltas.suspend(0) }
 
 // DeltasEnd returns an offset at or after which no record with deltas starts. It covers all log
 // that was read before the call. For the server.
@@ -113,13 +106,6 @@ func (d *deltaState) suspend(period time.Duration) {
 		expires = max(expires, last.expires)
 	}
 	d.verdict.Store(&deltaVerdict{expires: expires})
-}
-
-// awaitReplicas applies replicaGrace when the store starts a term.
-func (d *deltaState) awaitReplicas() {
-	if !d.announced.Load() && d.s.dropper.replicatedAt.Load() != nil {
-		d.suspend(replicaGrace)
-	}
 }
 
 // announce prepares the directory for a record with deltas.

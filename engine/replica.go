@@ -69,7 +69,6 @@ func (s *Store) Promote() error {
 	if err := s.beginTerm(suffix); err != nil {
 		return errors.Join(fmt.Errorf("engine: starting a term: %w", err), s.log.SetForeign(true))
 	}
-	s.deltas.awaitReplicas()
 	s.following.Store(false)
 	s.limiter.tolerateExcess() // the old primary may have had a higher limit
 	return nil

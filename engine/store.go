@@ -239,7 +239,6 @@ func (s *Store) open() (err error) {
 	if err := s.dir.DiscardStaged(); err != nil {
 		return err
 	}
-	s.deltas.awaitReplicas()
 	return s.beginTerm(restartSuffix)
 }
 

@@ -57,11 +57,11 @@ func (s *session) checkpoint(ctx context.Context) (*engine.Checkpoint, error) {
 // createCheckpoint includes the unarchived log for a member of a shard. Any member may be promoted,
 // and must then continue the shard's archive without a gap.
 func (s *session) createCheckpoint(ctx context.Context) (*engine.Checkpoint, error) {
-	c, err := s.store.CheckpointWithIndexes(ctx, s.readableFrom())
+	c, err := s.store.CheckpointWithIndexes(ctx, s.store.RepairEnd())
 	if err != nil || s.hello.shard == "" {
 		return c, err
 	}
-	if err := c.IncludeUnarchived(s.readableFrom()); err != nil {
+	if err := c.IncludeUnarchived(s.store.RepairEnd()); err != nil {
 		return nil, errors.Join(err, c.Close())
 	}
 	return c, nil

@@ -26,7 +26,6 @@ const (
 )
 
 var (
-	errNoDigests   = errors.New("the replica's release does not support comparisons")
 	errNotOnline   = errors.New("the replica is synchronizing")
 	errSlotMoving  = errors.New("the slot is being migrated")
 	errUnconfirmed = errors.New("the digests differed once, and could not be compared again")
@@ -121,8 +120,6 @@ func (m *Manager) newComparer(o CompareOptions, slots []uint16) *comparer {
 		switch {
 		case s.ctx.Err() != nil: // a newer session may have replaced it
 			continue
-		case !s.hello.digest:
-			p.err = errNoDigests
 		case !s.online():
 			p.err = errNotOnline
 		}
@@ -235,7 +232,7 @@ func (c *comparer) noteError(slot uint16, err error) {
 // finish sends the verdicts, which also cancel any unfinished round, and returns the results.
 func (c *comparer) finish(ctx context.Context) (results []Comparison, err error) {
 	for _, p := range c.peers {
-		if p.s.hello.digest && p.s.online() {
+		if p.s.online() {
 			p.s.digests.begin(0, 0, engine.AppendSlotSet(engine.AppendSlotSet(nil, p.equal), p.different))
 			wake.Notify(p.s.digests.ready)
 		}

@@ -226,8 +226,6 @@ func TestCompareUnavailableReplica(t *testing.T) {
 	poll.Until(t, "the slot is compared", func() bool { return a.compare(o).Err == nil })
 	o.Skip = func(uint16) bool { return b.m.Halt() != nil }
 	expectUncompared(t, a.compare(o), errDisconnected.Error(), 1)
-	acking(t, a, "b")
-	expectUncompared(t, a.compare(o), errNoDigests.Error(), 1)
 }
 
 func TestCompareUnreadableSlot(t *testing.T) {

@@ -27,8 +27,8 @@
 //
 // The reply is either an error or "+CAIRN 4", after which both sides exchange frames. The number is
 // the newest version that both sides support. To allow rolling upgrades, a node also supports the
-// versions of the previous release. All integers are little endian. Earlier releases omit and
-// ignore the fields in brackets at the end of D and P.
+// versions of the previous release. All integers are little endian. The fields in brackets are
+// optional, except in the first D.
 //
 //	0  crc      4  CRC-32C of the rest of the frame
 //	4  length   4  of the payload, at most 1 MiB
@@ -58,7 +58,7 @@
 //	  M messages  n×[length(4) bytes]     may be split anywhere; requires the messages capability
 //	  K marks     round(8) rate(8) attempt(1) n×[slot(2) offset(8)]
 //	                                      hash each slot at its offset, at rate bytes per second
-//	                                      (digest.go); K and V require the digest capability
+//	                                      (digest.go)
 //	  V verdict   round(8) equal(2048) different(2048)
 //	                                      bitmaps of slots; answered by a G without results
 //	  Z sizes     files(8) 16384×size(8)  the store's disk space, and each slot's uncompressed size
@@ -69,8 +69,7 @@
 //	from the replica
 //	  A ack       written(8) stable(8) synced(8) stamp(8) note
 //	                                      stamp is a non-zero time on the replica's clock, which
-//	                                      pings echo; the rest is Options.AckNote, which earlier
-//	                                      releases ignore
+//	                                      pings echo; the rest is Options.AckNote
 //	  H have      last(1) n×[size(8) crc(4)]
 //	                                      the prefix of each file that the replica already has
 //	  R repair    slots(2048)             a bitmap of the slots that the replica needs because it
@@ -82,14 +81,10 @@
 //
 // # Data formats
 //
-// The capability format=N names the newest data format that the replica reads, which is 1 without
-// it. A node rejects a replica that cannot read its store's format, and disconnects one before it
-// would receive the record that raises the format. Manager.CheckReplicasRead lets a primary avoid
-// that.
-//
-// Format 4 concerns only the log's deltas. A replica that does not read it is accepted, vetoes
-// further deltas, and gets a full sync if it lacks any earlier ones. A node with such a replica
-// passes the veto on to its own primary, by reconnecting with the capability whole-values.
+// The capability format=N names the newest data format that the replica reads. A node rejects a
+// replica that cannot read its store's format, and disconnects one before it would receive the
+// record that raises the format. Manager.CheckReplicasRead lets a primary avoid that. A replica
+// that does not read format 4 predates release 1.0.0-rc.1, and is always rejected.
 //
 // # Full sync
 //
@@ -104,20 +99,19 @@
 //
 // Manager.Repair requests a full sync on a second connection, which the primary does not count as a
 // replica. After the checkpoint's log, the primary keeps sending L. The written offset in A only
-// releases its hold on the log. An older primary rejects the port "copy"; the replica then suspends
-// its link and requests an ordinary full sync.
+// releases its hold on the log.
 //
 // # Slot repair
 //
 // If a replica must truncate its log but the divergent records have already been flushed to its
 // store's files, it sends R to request the slots that those records touch. The primary sends them
-// as a single file (C, E), followed by B and the log from the fork, as in a full sync. An older
-// primary closes the connection instead, and after a few attempts the replica requests a full sync.
+// as a single file (C, E), followed by B and the log from the fork, as in a full sync. After a
+// few failed attempts, the replica requests a full sync.
 //
 // # Slot ranges
 //
-// A replica that cannot take a whole copy sends the capability ranges, which an older primary
-// ignores. After the decision with mode 4, it sends one Q at a time:
+// A replica that cannot take a whole copy sends the capability ranges. After the decision with
+// mode 4, it sends one Q at a time:
 //
 //	1 sizes    answered by Z
 //	2 verify   read all files of the store; answered by S

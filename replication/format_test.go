@@ -1,56 +1,42 @@
 package replication
 
 import (
+	"bufio"
 	"net"
 	"strings"
 	"testing"
 
 	"github.com/cairndb/cairn/engine"
-	"github.com/cairndb/cairn/engine/keys"
-	"github.com/cairndb/cairn/tools/poll"
 )
 
-// laterType is a type that needs data format 2.
-const laterType keys.Type = 254
-
-func init() { keys.RegisterType(laterType) }
-
-// TestOldReplicaNeverReceivesFormat2 raises the format without a veto, as happens on a replica that
-// serves other replicas, or if an old replica connects during the commit.
-func TestOldReplicaNeverReceivesFormat2(t *testing.T) {
+func TestOldReplicaIsRejected(t *testing.T) {
 	t.Parallel()
-	primary, current := newNode(t, "primary"), newNode(t, "current")
-	current.follow(primary)
-	converge(t, primary, current)
-	if err := primary.m.CheckReplicasRead(engine.MaxFormat); err != nil {
-		t.Errorf("CheckReplicasRead rejected a replica of the current release: %v", err)
-	}
-	_, ended := acking(t, primary, "old")
-	if err := primary.m.CheckReplicasRead(2); err == nil {
-		t.Error("the old replica was not reported")
-	}
-
-	store := primary.m.Store()
-	k := store.Key("later")
-	if err := store.Update(func(tx *engine.Txn) error { return tx.Put(k, keys.Header{Type: laterType}, nil) }, k); err != nil {
-		t.Fatal(err)
-	}
-	poll.Until(t, "the old replica is disconnected", func() bool { return len(ended) > 0 })
-	if err := <-ended; err == nil || !strings.Contains(err.Error(), "upgrade the replica") {
-		t.Errorf("the session ended with %v, want a request to upgrade the replica", err)
-	}
-	converge(t, primary, current)
-	if got := current.m.Store().Format(); got != 2 {
-		t.Errorf("the current replica has format %d", got)
-	}
-
+	primary := newNode(t, "primary")
 	ours, theirs := net.Pipe()
-	_ = ours.Close()
+	defer ours.Close()
 	var args [][]byte
-	for _, a := range (&hello{nodeID: "old", full: true}).args()[1:] {
+	for _, a := range (&hello{nodeID: "old", addr: "10.0.0.2", port: 7000, maxFormat: oldestMaxFormat - 1}).args()[1:] {
 		args = append(args, []byte(a))
 	}
-	if err := primary.m.HandleSync(theirs, args); err == nil || !strings.Contains(err.Error(), "upgrade the replica") {
-		t.Errorf("the handshake ended with %v, want a request to upgrade the replica", err)
+	ended := make(chan error)
+	go func() { ended <- primary.m.HandleSync(theirs, args) }()
+	const want = "-ERR replica 10.0.0.2:7000 runs a release before 1.0.0-rc.1"
+	if line, err := readLine(bufio.NewReader(ours)); !strings.HasPrefix(line, want) {
+		t.Fatalf("got %q, %v; want %q", line, err, want)
+	}
+	if err := <-ended; err == nil || len(primary.m.Status().Replicas) > 0 {
+		t.Errorf("the session ended with %v, want an error and no replica", err)
+	}
+}
+
+func TestReplicaVetoesLaterFormat(t *testing.T) {
+	t.Parallel()
+	a, _ := newPair(t, 1)
+	a.must(a.m.CheckReplicasRead(engine.MaxFormat))
+	if err := a.m.CheckReplicasRead(engine.MaxFormat + 1); err == nil {
+		t.Error("the replica was not reported")
+	}
+	if err := (&hello{maxFormat: a.m.Store().Format() - 1}).checkReads(a.m.Store()); err == nil {
+		t.Error("a replica that cannot read the store was accepted")
 	}
 }

@@ -126,7 +126,7 @@ func FuzzHello(f *testing.F) {
 		}
 		h2, err := parseHello(b)
 		if err != nil || h2.end != h.end || h2.link != h.link || h2.nodeID != h.nodeID || h2.full != h.full ||
-			h2.copyOnly != h.copyOnly || h2.digest != h.digest || h2.maxFormat != h.maxFormat || !slices.Equal(h2.terms, h.terms) {
+			h2.copyOnly != h.copyOnly || h2.maxFormat != h.maxFormat || !slices.Equal(h2.terms, h.terms) {
 			t.Fatalf("%+v round-trips as %+v, %v", h, h2, err)
 		}
 	})

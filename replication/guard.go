@@ -31,8 +31,7 @@ const behindPoll = 20 * time.Millisecond
 type forkCause byte
 
 const (
-	forkUnknown   forkCause = iota // the primary's release does not report it
-	forkPromotion                  // also if the logs have not diverged
+	forkPromotion forkCause = iota + 1 // also if the logs have not diverged
 	forkRestart
 	forkLogRepair
 	forkUpstream // the primary is itself a replica, and has discarded records for its own primary
@@ -87,30 +86,27 @@ func (c *linkConn) checkDecision(mode mode, f fork) error {
 	case c.lacksLostData(f) && (l.m.o.SamePrimary != nil || l.samePrimary()):
 		// In a cluster, a change of primary is not an operator's request to replace the data.
 		loss = fmt.Sprintf("its log lacks offsets %d to %d", f.at, c.store.End())
-	case c.lacksSettledData(mode, f):
+	case c.lacksSettledData(f):
 		loss = fmt.Sprintf("its log lacks records after offset %d that all members of the shard had synced", f.at)
 	case !l.samePrimary() && !c.sameWriter(f):
-	case mode == modeFull && f.cause == forkUnknown: // so is f.at
-		return l.refusal
 	default:
 		// With any other cause, this node may only have missed a failover.
 		if loss = c.describeLoss(f); loss != "" && (f.cause == forkRestart || f.cause == forkLogRepair) {
 			c.saveLoss(f.at)
 		}
 	}
-	l.refusal = nil
 	if loss != "" {
-		l.refusal = fmt.Errorf("%w: %s; keeping the data, see cairn cluster status", ErrPrimaryLostData, loss)
-	} else if f.at < c.store.End() && hasData(c.store) {
+		return fmt.Errorf("%w: %s; keeping the data, see cairn cluster status", ErrPrimaryLostData, loss)
+	}
+	if f.at < c.store.End() && hasData(c.store) {
 		l.m.discarded.Store(true)
 	}
-	return l.refusal
+	return nil
 }
 
 // lacksSettledData reports whether the primary's history diverges before the settled offset.
-func (c *linkConn) lacksSettledData(mode mode, f fork) bool {
-	known := mode != modeFull || f.cause != forkUnknown
-	return known && f.at > 0 && f.at < c.l.m.loadSettled(c.store)
+func (c *linkConn) lacksSettledData(f fork) bool {
+	return f.at > 0 && f.at < c.l.m.loadSettled(c.store)
 }
 
 // clearRefusal stops reporting an earlier refusal while the sync that follows it is running.

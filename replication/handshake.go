@@ -29,21 +29,15 @@ const (
 	capS2    = "s2"
 	// capMessages indicates that the replica accepts message frames.
 	capMessages = "messages"
-	// capFunctions indicates that the replica supports function libraries in the log.
-	capFunctions = "functions"
-	// capFormat precedes the newest data format that the replica reads. Without this capability,
-	// the format is 1.
+	// capFormat precedes the newest data format that the replica reads.
 	capFormat = "format="
-	// capWholeValues vetoes deltas on behalf of a replica further down a chain.
-	capWholeValues = "whole-values"
 	// capShard precedes the ID of the shard whose data the replica expects.
 	capShard = "shard="
-	// capDigest indicates that the replica answers marks with slot digests.
-	capDigest = "digest"
-	// capRanges requests modeRanges. Earlier releases ignore it, and choose another mode.
+	// capRanges requests modeRanges.
 	capRanges = "ranges"
-	// copyPort replaces the port on the second connection of a repair. Earlier releases reject it.
-	// They would ignore a capability, and drop the replica's link in favor of this connection.
+	// baseCaps are implied. They are sent because a primary of 1.0.0-rc.1 checks for them.
+	baseCaps = "functions,digest"
+	// copyPort replaces the port on the second connection of a repair.
 	copyPort = "copy"
 )
 
@@ -66,45 +60,28 @@ type hello struct {
 	s2     bool
 	// messages indicates that the replica wants the messages sent alongside the log.
 	messages bool
-	// functions indicates that the replica supports function libraries.
-	functions bool
 	// maxFormat is the newest data format that the replica reads.
 	maxFormat int
 	full      bool
-	digest    bool
 	ranges    bool
-	// wholeValues indicates that one of the replica's own replicas cannot apply deltas.
-	wholeValues bool
 	// copyOnly indicates that the connection only fetches a copy for a repair. It implies full.
 	copyOnly bool
 	position
 }
 
 func (h *hello) args() []string {
-	full, caps := "0", []string(nil)
+	full, caps := "0", []string{baseCaps, capFormat + strconv.Itoa(h.maxFormat)}
 	if h.full {
 		full = "1"
 	}
 	if h.s2 {
 		caps = append(caps, capS2)
 	}
-	if h.functions {
-		caps = append(caps, capFunctions)
-	}
 	if h.messages {
 		caps = append(caps, capMessages)
 	}
-	if h.digest {
-		caps = append(caps, capDigest)
-	}
 	if h.ranges {
 		caps = append(caps, capRanges)
-	}
-	if h.wholeValues {
-		caps = append(caps, capWholeValues)
-	}
-	if h.maxFormat > 1 {
-		caps = append(caps, capFormat+strconv.Itoa(h.maxFormat))
 	}
 	if h.shard != "" {
 		caps = append(caps, capShard+h.shard)
@@ -140,9 +117,8 @@ func parseHello(args [][]byte) (hello, error) {
 	h.port = int(port)
 	// Unknown capabilities are ignored.
 	caps := strings.Split(string(args[4]), ",")
-	h.s2, h.messages, h.functions = slices.Contains(caps, capS2), slices.Contains(caps, capMessages), slices.Contains(caps, capFunctions)
-	h.maxFormat, h.shard, h.digest = parseMaxFormat(caps), parseShard(caps), slices.Contains(caps, capDigest)
-	h.ranges, h.wholeValues = slices.Contains(caps, capRanges), slices.Contains(caps, capWholeValues)
+	h.s2, h.messages, h.ranges = slices.Contains(caps, capS2), slices.Contains(caps, capMessages), slices.Contains(caps, capRanges)
+	h.maxFormat, h.shard = parseMaxFormat(caps), parseShard(caps)
 	if h.end, err = strconv.ParseUint(string(args[5]), 10, 64); err != nil {
 		return h, errHello
 	}

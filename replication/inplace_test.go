@@ -1,7 +1,6 @@
 package replication
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -264,13 +263,6 @@ func TestResyncInPlaceChecksTheNextPrimary(t *testing.T) {
 	}
 }
 
-// withoutRanges makes the primary ignore capRanges, as earlier releases do.
-type withoutRanges struct{ net.Conn }
-
-func (c withoutRanges) Write(p []byte) (int, error) {
-	return c.Conn.Write(bytes.Replace(p, []byte(","+capRanges), []byte(",??????"), 1))
-}
-
 func TestResyncInPlaceDoesNotStart(t *testing.T) {
 	t.Parallel()
 	for text, prepare := range map[string]func(p *tightPair){
@@ -320,22 +312,6 @@ func dialOnce(dial func(context.Context, string) (net.Conn, error)) func(context
 		}
 		return dial(ctx, address)
 	}
-}
-
-func TestOldPrimaryNeedsRoomForTwoStores(t *testing.T) {
-	t.Parallel()
-	p := newTightPair(t)
-	old, dial := p.b.digest(), p.b.m.o.Dial
-	p.b.needFullSync(func() {
-		p.b.m.o.Dial = func(ctx context.Context, address string) (net.Conn, error) {
-			conn, err := dial(ctx, address)
-			return withoutRanges{conn}, err
-		}
-	})
-	poll.Within(t, "the replica retries", testTimeout, func() bool { return p.a.m.Status().FullSyncs > 2 })
-	p.b.expectKept(old, errNoSpace.Error())
-	p.fs.free.Store(1 << 30)
-	converge(t, p.a, p.b)
 }
 
 func TestCorruptRangeIsNotInstalled(t *testing.T) {

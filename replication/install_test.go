@@ -3,7 +3,6 @@ package replication
 import (
 	"context"
 	"errors"
-	"net"
 	"strings"
 	"testing"
 	"time"
@@ -60,8 +59,11 @@ func TestInstalledStoreIsSynced(t *testing.T) {
 func TestRepairNeedsAllOwnRecords(t *testing.T) {
 	t.Parallel()
 	var fs repairFS
-	_, b := newPair(t, 100, fs.attach, func(n *node) { n.wrap = func(c net.Conn) net.Conn { return oldPrimaryConn{c} } })
-	fs.afterFiles(func() { b.must(errors.Join(b.m.Store().Promote(), b.tryPut(0, 1, 1), b.m.Store().Follow())) })
+	a, b := newPair(t, 100, fs.attach)
+	fs.afterFiles(func() {
+		b.must(errors.Join(b.m.Store().Promote(), b.tryPut(0, 1, 1), b.m.Store().Follow()))
+		b.must(a.tryPut(0, 10, 100)) // the copy's log becomes the longer one
+	})
 	b.m.Pause(time.Now().Add(testTimeout)) // the link would rewind the log
 	if err := b.m.Repair(t.Context(), nil); !errors.Is(err, errOtherHistory) {
 		t.Errorf("got %v, want %v", err, errOtherHistory)

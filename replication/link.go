@@ -69,8 +69,6 @@ type link struct {
 	ahead   bool
 	repairs int
 	short   shortage
-	// refusal is the last result of checkDecision.
-	refusal error
 	// accepted is set once the log is known to be a prefix of the primary's.
 	accepted atomic.Bool
 

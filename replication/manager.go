@@ -125,7 +125,6 @@ type Manager struct {
 	sessions        map[*session]context.CancelFunc
 	copies          map[*session]context.CancelFunc // sessions of repairs, which are not replicas
 	retained        map[string]*retained
-	deltaVetoes     map[string]time.Time // by replica address; see noteDeltaVeto
 	link            *link
 	replacing       bool
 	closed          bool
@@ -167,7 +166,6 @@ func NewManager(store *engine.Store, o Options, s Settings) *Manager {
 	m := &Manager{o: o, store: store, sessions: map[*session]context.CancelFunc{}, retained: map[string]*retained{}, smallRepair: smallRepair}
 	m.copies, m.comparing = map[*session]context.CancelFunc{}, make(chan struct{}, 1)
 	m.stopDiscarding = func() {}
-	m.deltaVetoes = map[string]time.Time{}
 	m.beginPrimaryTerm()
 	m.SetSettings(s)
 	m.filling.Store(store.Resyncing() != nil || store.Following() && store.End() == 0)

@@ -2,6 +2,7 @@ package replication
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -77,6 +78,8 @@ type session struct {
 	digests  digestExchange
 }
 
+var errRepaired = errors.New("the log has lost records, whose writes the store may still contain")
+
 // HandleSync serves a replica that has sent Command with the given arguments (excluding the name),
 // until the connection ends or the manager closes it. It takes ownership of conn and closes it. No
 // bytes after the command may have been read from conn.
@@ -91,18 +94,14 @@ func (m *Manager) HandleSync(conn net.Conn, args [][]byte) error {
 		m.reject(conn, "ERR "+err.Error())
 		return err
 	}
-	if !h.functions && m.Store().Libraries() != nil {
-		m.reject(conn, "ERR this primary has functions, which the replica's release does not support; upgrade the replica")
-		return errors.New("replication: the replica's release does not support functions")
-	}
-	if err := h.checkReads(m.Store()); err != nil {
-		m.reject(conn, "ERR "+err.Error())
-		return err
-	}
 	s := &session{
 		m: m, conn: conn, hello: h, requests: make(chan rangeRequest, 1),
 		ackRequested: make(chan struct{}, 1), prefixes: make(chan []filePrefix, 1), repairs: make(chan []uint16, 1), buf: make([]byte, chunkSize),
 		w: &frameWriter{conn: conn, timeout: m.timeout, compress: h.s2 && m.compressFor(conn)},
+	}
+	if err := cmp.Or(s.checkRelease(), h.checkReads(m.Store())); err != nil {
+		m.reject(conn, "ERR "+err.Error())
+		return err
 	}
 	s.digests.ready, s.digests.replied = make(chan struct{}, 1), make(chan struct{}, 1)
 	if h.messages {
@@ -114,8 +113,6 @@ func (m *Manager) HandleSync(conn net.Conn, args [][]byte) error {
 		return err
 	}
 	defer done()
-	m.noteDeltaVeto(s)
-	defer m.noteDeltaVeto(s)
 	err = s.run(ctx)
 	event := "replication: replica disconnected"
 	if h.copyOnly {
@@ -209,8 +206,8 @@ func (s *session) decide() (decision, error) {
 	if c := log.Corruption(); c != nil && d.continuesLog() && d.offset <= c.Offset {
 		d = decision{modeFull, 0, fmt.Sprintf("the log is corrupt at %d", c.Offset)}
 	}
-	if err := s.checkReadable(d.offset); err != nil && d.continuesLog() {
-		d = decision{modeFull, 0, err.Error()}
+	if d.continuesLog() && d.offset < s.store.RepairEnd() {
+		d = decision{modeFull, 0, errRepaired.Error()}
 	}
 	if d.mode == modePartial && d.offset == 0 && s.store.InRetainedLog(0) {
 		d = decision{modeFull, 0, "the replica is empty, and copying files is faster than replaying the retained log"}
@@ -323,8 +320,8 @@ func (s *session) sendLog(in *wal.RawReader, limit uint64) (more bool, err error
 	if err := s.hello.checkReads(s.store); err != nil {
 		return false, err
 	}
-	if err := s.checkReadable(at); err != nil {
-		return false, err
+	if at < s.store.RepairEnd() {
+		return false, errRepaired
 	}
 	if err := s.digests.send(s.w); err != nil { // must follow the read; see digest.go
 		return false, err

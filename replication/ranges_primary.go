@@ -137,7 +137,7 @@ func (s *session) holdForRanges(from engine.Offset) error {
 	s.markInPlace(false)
 	s.sentAll = true // the replica may install its store after any request
 	s.syncLag.Store(math.MaxUint64)
-	if c := s.store.Log().Corruption(); from > 0 && from >= s.readableFrom() && (c == nil || c.Offset < from) && s.holdLog(from) == nil {
+	if c := s.store.Log().Corruption(); from > 0 && from >= s.store.RepairEnd() && (c == nil || c.Offset < from) && s.holdLog(from) == nil {
 		return nil
 	}
 	return s.holdLog(s.store.Published())

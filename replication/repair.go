@@ -34,8 +34,6 @@ var (
 	errOtherHistory = errors.New("replication: the primary lacks records that this replica has; keeping the current data")
 	errCopyLags     = errors.New("replication: the copy did not catch up with this replica's log")
 	errPrimaryFull  = errors.New("the primary's disk is too full to retain its log until the copy is complete")
-	errMustStream   = errors.New("replication: a repair from a primary before release 0.5 would suspend the acknowledgements " +
-		"that replication-acks requires; upgrade the primary, or accept that with CAIRN.SCRUB REPAIR")
 )
 
 const (
@@ -52,14 +50,13 @@ const (
 // reuses the fetched files. report, which may be nil, receives the progress in bytes.
 //
 // If a whole copy is impossible, Repair replaces only the damaged slots, or resyncs in place; the
-// link completes such a resync after an error. The replica keeps streaming, except in that case and
-// if its primary runs a release before 0.5.
+// link completes such a resync after an error. The replica keeps streaming, except in that case.
 func (m *Manager) Repair(ctx context.Context, report func(done, total int64)) error {
 	return m.repairStore(ctx, report, false)
 }
 
-// RepairWhileStreaming is like Repair, but fails rather than suspend a working link for the entire
-// fetch. It is for a replica whose acknowledgements the primary needs.
+// RepairWhileStreaming is like Repair, but fails rather than suspend a working link for a resync in
+// place. It is for a replica whose acknowledgements the primary needs.
 func (m *Manager) RepairWhileStreaming(ctx context.Context, report func(done, total int64)) error {
 	return m.repairStore(ctx, report, true)
 }
@@ -87,7 +84,7 @@ func (m *Manager) repairStore(ctx context.Context, report func(done, total int64
 	if r.store.Resyncing() != nil {
 		return useSync.conflict()
 	}
-	if err = blameCorruption(r.run(running, mustStream)); isNoSpace(err) {
+	if err = blameCorruption(r.run(running)); isNoSpace(err) {
 		m.discardStaged(ctx)
 	} else if !errors.Is(err, ErrNoIntactCopy) {
 		return err
@@ -110,19 +107,10 @@ type storeRepair struct {
 	grown    chan struct{} // signalled when the copy's log grows
 }
 
-func (r *storeRepair) run(ctx context.Context, mustStream bool) error {
+func (r *storeRepair) run(ctx context.Context) error {
 	defer r.resumeLink()
 	m, began := r.l.m, time.Now()
 	err := r.fetch(ctx)
-	if errors.Is(err, errHello) {
-		if mustStream && r.l.status().Up {
-			return errMustStream
-		}
-		m.notice("replication: the primary's release cannot send a copy alongside the stream; repairing with a full sync")
-		if err = r.suspendLink(ctx); err == nil {
-			err = r.fetch(ctx)
-		}
-	}
 	m.fetched.Add(uint64(r.progress.done.Load()))
 	m.reused.Add(uint64(r.progress.reused.Load()))
 	if err := cmp.Or(context.Cause(ctx), err); err != nil {
@@ -150,10 +138,9 @@ func (r *storeRepair) resumeLink() {
 	r.resume = nil
 }
 
-// fetch stages a store that is ready to be installed, and leaves the link suspended. If the link is
-// suspended already, it requests an ordinary full sync.
+// fetch stages a store that is ready to be installed, and leaves the link suspended.
 func (r *storeRepair) fetch(ctx context.Context) error {
-	m, alongside := r.l.m, r.resume == nil
+	m := r.l.m
 	c, err := r.l.dial(ctx)
 	if err != nil {
 		return err
@@ -164,7 +151,7 @@ func (r *storeRepair) fetch(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	context.AfterFunc(ctx, func() { _ = c.conn.Close() })
-	if err := c.requestCopy(alongside, modeFull); err != nil {
+	if err := c.requestCopy(modeFull); err != nil {
 		return err
 	}
 	wg.Go(func() { r.monitor(ctx, c) })
@@ -180,10 +167,7 @@ func (r *storeRepair) fetch(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if alongside {
-		err = r.follow(ctx, c, f, log)
-	}
-	if err == nil {
+	if err = r.follow(ctx, c, f, log); err == nil {
 		err = checkContains(log, r.store.Log())
 	}
 	return errors.Join(err, log.Close()) // Close syncs
@@ -191,9 +175,9 @@ func (r *storeRepair) fetch(ctx context.Context) error {
 
 // requestCopy performs the handshake of a repair. Only the link may discard records (guard.go), so
 // any divergence is an error.
-func (c *linkConn) requestCopy(alongside bool, want mode) error {
+func (c *linkConn) requestCopy(want mode) error {
 	h := c.newHello()
-	h.full, h.copyOnly, h.ranges = true, alongside, want == modeRanges
+	h.full, h.copyOnly, h.ranges = true, true, want == modeRanges
 	if err := c.greet(&h); err != nil {
 		return err
 	}
@@ -201,11 +185,9 @@ func (c *linkConn) requestCopy(alongside bool, want mode) error {
 	switch {
 	case err != nil:
 		return err
-	case mode == modeFull && want == modeRanges:
-		return errNoRanges
 	case mode != want:
 		return errFrame
-	case common.cause != forkUnknown && common.at < h.end:
+	case common.at < h.end:
 		return errOtherHistory
 	}
 	return nil

@@ -26,11 +26,8 @@ import (
 // ErrNoIntactCopy indicates that a repair has failed because the primary is corrupt too.
 var ErrNoIntactCopy = errors.New("replication: the primary is corrupt too")
 
-var (
-	errNoRanges     = errors.New("replication: the primary's release cannot send slot ranges")
-	errInPlaceStops = errors.New("a repair in place would suspend the acknowledgements that replication-acks requires; " +
-		"add space, or accept that with CAIRN.SCRUB REPAIR")
-)
+var errInPlaceStops = errors.New("a repair in place would suspend the acknowledgements that replication-acks requires; " +
+	"add space, or accept that with CAIRN.SCRUB REPAIR")
 
 // retireTimeout limits the wait for the engine to rewrite the intact parts of patched files.
 const retireTimeout = 5 * time.Minute
@@ -59,9 +56,6 @@ func (r *storeRepair) runByRanges(ctx context.Context, cause error, mustStream b
 		}
 		err = r.withRanges(ctx, func(s *rangeSource) error { return r.resyncInPlace(ctx, s) })
 	}
-	if errors.Is(err, errNoRanges) || errors.Is(err, errHello) {
-		return cause
-	}
 	return err
 }
 
@@ -74,7 +68,7 @@ func (r *storeRepair) withRanges(ctx context.Context, fn func(*rangeSource) erro
 	}
 	defer c.conn.Close()
 	defer context.AfterFunc(ctx, func() { _ = c.conn.Close() })()
-	if err := c.requestCopy(true, modeRanges); err != nil {
+	if err := c.requestCopy(modeRanges); err != nil {
 		return err
 	}
 	r.progress = progress{}

@@ -1,7 +1,6 @@
 package replication
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -123,28 +122,19 @@ func TestRepairWithFailingLink(t *testing.T) {
 	converge(t, a, b)
 }
 
-// oldPrimaryConn makes the primary reject copyPort, as earlier releases do.
-type oldPrimaryConn struct{ net.Conn }
-
-func (c oldPrimaryConn) Write(p []byte) (int, error) {
-	return c.Conn.Write(bytes.Replace(p, []byte("\n"+copyPort), []byte("\n????"), 1))
-}
-
 func TestRepairFromDamagedPrimary(t *testing.T) {
 	t.Parallel()
-	for _, wrap := range []func(net.Conn) net.Conn{nil, func(c net.Conn) net.Conn { return oldPrimaryConn{c} }} {
-		a, b := newPair(t, 100, func(n *node) { n.wrap = wrap })
-		a.must(a.m.Store().Flush(t.Context()))
-		file, old := a.largest("store/OPTIONS-*"), b.m.Store()
-		a.flip(file, 0)
-		if err := b.m.Repair(t.Context(), nil); err == nil || b.m.Store() != old {
-			t.Fatalf("got %v, want an error and the old store", err)
-		}
-		a.putAcked(1, 1)
-		a.flip(file, 0)
-		b.must(b.m.Repair(t.Context(), nil))
-		converge(t, a, b)
+	a, b := newPair(t, 100)
+	a.must(a.m.Store().Flush(t.Context()))
+	file, old := a.largest("store/OPTIONS-*"), b.m.Store()
+	a.flip(file, 0)
+	if err := b.m.Repair(t.Context(), nil); err == nil || b.m.Store() != old {
+		t.Fatalf("got %v, want an error and the old store", err)
 	}
+	a.putAcked(1, 1)
+	a.flip(file, 0)
+	b.must(b.m.Repair(t.Context(), nil))
+	converge(t, a, b)
 }
 
 func TestRepairKeepsTheLastCopy(t *testing.T) {
@@ -373,16 +363,6 @@ func TestRepairKeepsAcknowledgedWrites(t *testing.T) {
 		c.check()
 		c.stop()
 	}
-}
-
-func TestRepairWhileStreamingRejectsOldPrimary(t *testing.T) {
-	t.Parallel()
-	a, b := newPair(t, 10, func(n *node) { n.wrap = func(c net.Conn) net.Conn { return oldPrimaryConn{c} } })
-	a.putAcked(1, 1)
-	if err := b.m.RepairWhileStreaming(t.Context(), nil); !errors.Is(err, errMustStream) {
-		t.Fatalf("got %v, want %v", err, errMustStream)
-	}
-	a.putAcked(1, 1)
 }
 
 func TestLatentManifestDamagePreventsRewind(t *testing.T) {

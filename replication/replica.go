@@ -30,7 +30,6 @@ type linkConn struct {
 	// ping. The link is up once that offset is applied.
 	catchUpOffset engine.Offset
 	pinged        bool
-	wholeValues   bool      // as sent in the hello
 	began         time.Time // origin of acknowledgement timestamps
 	inbox         inbox
 	digester      digester
@@ -67,15 +66,13 @@ func (c *linkConn) newHello() hello {
 	set := m.settings.Load()
 	h := hello{
 		nodeID: m.o.NodeID, port: set.Port, addr: set.Address,
-		s2: true, digest: true, functions: true, messages: m.o.OnMessage != nil, maxFormat: engine.MaxFormat,
+		s2: true, messages: m.o.OnMessage != nil, maxFormat: engine.MaxFormat,
 	}
 	if m.o.CurrentID != nil {
 		h.nodeID = m.o.CurrentID()
 	}
 	h.end, h.link = log.Tail()
 	h.terms = log.Terms()
-	c.wholeValues = m.needsWholeValues()
-	h.wholeValues = c.wholeValues
 	h.shard, _ = m.shard()
 	return h
 }
@@ -106,9 +103,6 @@ func (c *linkConn) command(args []string, want string) error {
 
 // unexpectedReply returns the error for an unexpected reply to a command.
 func unexpectedReply(command, line string) error {
-	if line == "-ERR "+errHello.Error() {
-		return fmt.Errorf("replication: the primary rejected the handshake: %w", errHello)
-	}
 	err := fmt.Errorf("replication: the primary replied to %s with %q", command, line)
 	if strings.HasPrefix(line, "-NOAUTH") || strings.HasPrefix(line, "-WRONGPASS") || command == "AUTH" {
 		return fmt.Errorf("%w: masterauth must match the primary's requirepass", err)
@@ -143,13 +137,13 @@ func (c *linkConn) readDecision() (mode, engine.Offset, fork, error) {
 	c.touch()
 	p := f.parse()
 	mode, off := mode(p.u8()), p.u64()
-	common := fork{at: off}
-	if len(p.b) > 0 {
-		common = fork{p.u64(), forkCause(p.u8())}
-	}
+	lacksFork := p.ok && len(p.b) == 0
+	common := fork{p.u64(), forkCause(p.u8())}
 	switch {
 	case f.kind == frameError:
 		return 0, 0, fork{}, remoteError(&f)
+	case f.kind == frameDecision && lacksFork: // checkDecision could not protect the data
+		return 0, 0, fork{}, fmt.Errorf("replication: primary %s runs a release before 1.0.0-rc.1; upgrade the primary", c.l.address())
 	case f.kind != frameDecision || !p.ok:
 		return 0, 0, fork{}, errFrame
 	}
@@ -171,7 +165,7 @@ func (c *linkConn) follow(ctx context.Context) (err error) {
 			return err
 		}
 		defer release()
-		if err := c.beforeDiscard(ctx, mode, common); err != nil {
+		if err := c.beforeDiscard(ctx, common); err != nil {
 			return err
 		}
 	}
@@ -286,9 +280,6 @@ func (c *linkConn) handlePing(f *frame) error {
 	end, stamp, behind := p.u64(), time.Duration(p.u64()), time.Duration(p.u64())
 	if !p.ok || stamp < 0 || stamp > time.Since(c.began) {
 		return errFrame
-	}
-	if c.wholeValues != c.l.m.needsWholeValues() { // only a hello can change the veto
-		return errRetry
 	}
 	// An offset beyond this log may be that of a new primary, which did not write these records.
 	if synced := p.u64(); synced > 0 && synced <= c.store.End() {

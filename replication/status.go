@@ -177,16 +177,3 @@ func (m *Manager) Link() (up bool, staleness time.Duration) {
 func (m *Manager) ReplicasStranded() bool {
 	return wake.Since(m.syncRejectedAt.Load()) < 4*maxBackoff && m.GoodReplicas(m.timeout()) == 0
 }
-
-// ReplicaWithoutFunctions returns the node ID of a connected replica whose release does not support
-// function libraries, or "" if there is none.
-func (m *Manager) ReplicaWithoutFunctions() string {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	for s := range m.sessions {
-		if !s.hello.functions {
-			return s.hello.nodeID
-		}
-	}
-	return ""
-}

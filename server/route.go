@@ -33,21 +33,11 @@ func (x *executor) routeOpen(view *cluster.View, c *conn, n *footprint) (redirec
 		if existing > 0 {
 			return resp.ErrTryAgain
 		}
-		if x.mayHaveStaleCopy(n, view.Migrating(slot)) {
-			return resp.ErrSlotMoving
-		}
 		return "ASK " + endpoint(c, slot, view.Migrating(slot))
 	case severalKeys(n.keys):
 		return resp.ErrTryAgain
 	}
 	return ""
-}
-
-// mayHaveStaleCopy reports whether the redirect target may hold a stale copy of one of the
-// request's keys; see keymigrate.StaleCopies.
-func (x *executor) mayHaveStaleCopy(n *footprint, on *cluster.Node) bool {
-	stale := &x.node.Migrations.StaleCopies
-	return stale.Any() && slices.ContainsFunc(n.keys, func(k keyAt) bool { return stale.Has(k.name, on.ID) })
 }
 
 // hasOpenSlot reports whether any slot of the request is marked with SETSLOT MIGRATING or IMPORTING

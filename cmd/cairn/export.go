@@ -26,7 +26,7 @@ type exportCmd struct {
 	Match  string `default:"*" placeholder:"PATTERN" help:"Export the keys that match this glob pattern, such as 'user:*' (default: all keys)."`
 	DB     []int  `name:"db" placeholder:"N" help:"Export only this database (default: all). Repeatable."`
 	Format string `placeholder:"jsonl|csv|parquet" help:"The format (default: from the file's name; otherwise jsonl, or csv with --table)."`
-	Output string `short:"o" aliases:"out" placeholder:"FILE" type:"path" help:"Write to this file instead of standard output. It is replaced only when the export has finished."`
+	Output string `short:"o" placeholder:"FILE" type:"path" help:"Write to this file instead of standard output. It is replaced only when the export has finished."`
 	At     string `placeholder:"TIME" help:"Export from the backup, as of this time or named backup."`
 	Rate   *int64 `placeholder:"KEYS" help:"Examine at most this many keys per second on each node; 0 for no limit (default: 1000000)."`
 

@@ -115,9 +115,6 @@ func TestRepairWithoutRecordsKeepsTheLink(t *testing.T) {
 
 func TestOfflineDropsKeepNeededRecords(t *testing.T) {
 	s := newSmallLog(t, false)
-	if dropped, err := DropCorrupt(s.fs, testDir, &CorruptionError{}, s.starts[2]); dropped || err != nil {
-		t.Fatal(dropped, err)
-	}
 	for _, record := range []int{2, 3} {
 		if err := DropOldest(s.fs, testDir, 1<<20, s.starts[record]); err != nil {
 			t.Fatal(err)

@@ -95,7 +95,7 @@ func (r *Permissions) String() string {
 		if p.Channels != "" {
 			rules = append(rules, p.Channels)
 		}
-		// The default is omitted, because Redis and earlier releases reject database rules.
+		// The default is omitted, because Redis rejects database rules.
 		// Such a release disables a shared user that has one, so the restriction is never lost.
 		if p.Databases != AllDatabases {
 			rules = append(rules, cmp.Or(p.Databases, "resetdbs"))

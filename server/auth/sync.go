@@ -31,8 +31,7 @@ import (
 //	caller → node: the caller's text, merged with the node's
 //	node → caller: 1 once that has been applied
 //
-// A text is length(4, big endian) followed by the output of acl.Users.SharedText. Nodes of older
-// releases reject the stream.
+// A text is length(4, big endian) followed by the output of acl.Users.SharedText.
 type syncer struct {
 	users   *acl.Users
 	cluster *cluster.Cluster
@@ -172,7 +171,7 @@ func (s *syncer) syncPending(ctx context.Context) (done bool) {
 }
 
 // isStreamRejected reports whether err means that a node does not serve user sync streams. It
-// either runs an older release, or is still starting and will initiate a sync itself.
+// is still starting, and will initiate a sync itself.
 func isStreamRejected(err error) bool {
 	return errors.Is(err, gossip.ErrHandshake) && !errors.Is(err, os.ErrDeadlineExceeded) && !errors.Is(err, context.DeadlineExceeded)
 }

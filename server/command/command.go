@@ -33,7 +33,7 @@ type Command struct {
 	Keys       []KeySpec
 	Categories []string // ACL categories without '@'
 	Channels   Channels
-	Since      string // a version below 1 marks a Cairn-specific command
+	Since      string // Cairn's version for its own commands
 	Complexity string
 	Group      string // the heading in the docs
 	Summary    string // not copied from Redis

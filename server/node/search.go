@@ -116,8 +116,6 @@ func (h searchHost) Unrestricted() bool {
 	return h.n.Users.Open() && h.n.Users.Default().Permissions().All() && !h.n.Config.ProtectedMode()
 }
 
-func (h searchHost) CheckPeersRead(format int) error { return h.n.checkPeersSupportFormat(format) }
-
 func (h searchHost) Importing() bool {
 	_, active := h.n.Import.State()
 	return active

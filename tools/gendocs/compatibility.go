@@ -19,9 +19,12 @@ const (
 	notCompared        comparison = "not compared"
 )
 
-// isOwn reports whether a command exists only in Cairn. Only Cairn's versions start with 0.
+// ownSubcommands are the subcommands that Cairn adds to commands of Redis.
+var ownSubcommands = []string{"cluster|recover", "cluster|trimslots", "config|persist", "memory|bigkeys"}
+
+// isOwn reports whether a command exists only in Cairn.
 func isOwn(c *command.Command) bool {
-	return strings.HasPrefix(c.Name, "cairn.") || strings.HasPrefix(c.Since, "0.")
+	return strings.HasPrefix(c.Name, "cairn.") || slices.Contains(ownSubcommands, c.Name)
 }
 
 // compatibility returns a command's cell in the compatibility column. It fails unless the command

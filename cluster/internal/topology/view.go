@@ -243,14 +243,9 @@ func (v *View) Nodes() []*Node { return v.nodes }
 
 // CheckNodesRead returns an error that names a node, reachable or not, that is not known to read a
 // data format. It returns nil if there is none.
-func (v *View) CheckNodesRead(format int) error { return v.checkNodesRead(format, true) }
-
-// CheckConnectedNodesRead is like CheckNodesRead, but ignores the nodes that are unreachable.
-func (v *View) CheckConnectedNodesRead(format int) error { return v.checkNodesRead(format, false) }
-
-func (v *View) checkNodesRead(format int, unreachable bool) error {
+func (v *View) CheckNodesRead(format int) error {
 	for _, n := range v.nodes {
-		if n.Myself || n.MaxFormat >= format || !n.Connected && !unreachable {
+		if n.Myself || n.MaxFormat >= format {
 			continue
 		}
 		name := fmt.Sprintf("node %s (%s)", n.ID, net.JoinHostPort(n.IP, strconv.Itoa(cmp.Or(n.Port, n.TLSPort))))

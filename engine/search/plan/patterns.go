@@ -1,7 +1,6 @@
 package plan
 
 import (
-	"errors"
 	"maps"
 	"slices"
 	"strings"
@@ -11,11 +10,6 @@ import (
 	"github.com/cairndb/cairn/engine/search/segment"
 	"github.com/cairndb/cairn/engine/search/text"
 )
-
-// ErrExpansions is never returned.
-//
-// Deprecated: A pattern may match any number of terms.
-var ErrExpansions = errors.New("Max prefix expansions limit was reached") //nolint:staticcheck // Redis's text
 
 // expand returns a word for each term of a live document that q accepts, in ascending order. If
 // there are more than Query.MaxExpansions, it returns one merged word for all of them, so that the

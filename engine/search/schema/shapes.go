@@ -1,15 +1,8 @@
 package schema
 
 import (
-	"slices"
-
 	"github.com/cairndb/cairn/engine/search/internal/shape"
 )
-
-// HasShapes reports whether a field has the type GEOSHAPE.
-func (s *Schema) HasShapes() bool {
-	return slices.ContainsFunc(s.Fields, func(f Field) bool { return f.Type == GeoShape })
-}
 
 // parseSystem consumes the optional coordinate system of a GEOSHAPE field.
 func (f *Field) parseSystem(a *arguments) {

@@ -16,6 +16,4 @@
 //
 // Opening a slot, and 1, need every replica. The other waits continue without a failed replica once
 // the Raft group has excluded it from promotion (cluster.PromotableReplicas).
-//
-// A target of an older release takes no part in 3; StaleCopies is the weaker substitute.
 package keymigrate

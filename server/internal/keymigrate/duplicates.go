@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
@@ -18,6 +17,12 @@ import (
 const (
 	eraseKeys  = 1024
 	eraseBytes = 1 << 20
+)
+
+// The delay between attempts to erase duplicates doubles from minEraseBackoff to maxEraseBackoff.
+const (
+	minEraseBackoff = 100 * time.Millisecond
+	maxEraseBackoff = time.Second
 )
 
 // duplicates holds the keys of a MIGRATING slot that this node serves although the target may have
@@ -202,9 +207,7 @@ func (m *Manager) eraseDuplicates(s *outgoingSlot, to *cluster.Node, all bool, n
 		return err
 	}
 	token, err := m.call(s.term, to, &request{Op: opFence, Slot: s.slot})
-	if errors.Is(err, errors.ErrUnsupported) {
-		return nil
-	} else if err != nil {
+	if err != nil {
 		return err
 	}
 	// The keys are duplicates only if nothing has superseded s by the time of the fence.

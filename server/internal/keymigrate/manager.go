@@ -23,10 +23,9 @@ type Options struct {
 
 // Manager is the state shared by MIGRATE commands.
 type Manager struct {
-	InFlight    InFlightKeys
-	StaleCopies StaleCopies
-	Cursors     SlotCursors
-	Targets     Targets
+	InFlight InFlightKeys
+	Cursors  SlotCursors
+	Targets  Targets
 
 	o       Options
 	max     int

@@ -39,12 +39,6 @@ func shardFailed(view *cluster.View, primary *cluster.Node) bool {
 
 func (m *Manager) requestRelease(slot uint16, owner *cluster.Node) error {
 	_, err := m.call(m.ctx, owner, &request{Op: opRelease, Slot: slot})
-	if errors.Is(err, errors.ErrUnsupported) {
-		if !m.o.Cluster.SourceReplaced(slot) {
-			return nil
-		}
-		err = errors.New("it has failed over to an older release, which may have accepted new keys; repeat the migration")
-	}
 	switch {
 	case err == nil:
 		return nil

@@ -2,9 +2,7 @@ package keymigrate
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
-	"io"
 	"net"
 	"os"
 	"slices"
@@ -47,24 +45,6 @@ func (m *Manager) Dial(addr string, timeout time.Duration) (*Target, error) {
 	t := &Target{Conn: wire.NewConn(conn), addr: addr}
 	t.Timeout = timeout
 	return t, nil
-}
-
-// Finish waits until the target can no longer execute anything that was sent, and closes the
-// connection. It half-closes the connection first, and the target disconnects after executing what
-// it received. Simply closing would leave it unknown when, and whether, the target executes those
-// commands.
-func (t *Target) Finish(ctx context.Context) {
-	defer t.Close()
-	defer t.CloseOnDone(ctx)()
-	conn := t.Conn.Conn
-	if secured, ok := conn.(*tls.Conn); ok {
-		conn = secured.NetConn() // a TLS connection is unusable after an interrupted write
-	}
-	_ = conn.SetDeadline(time.Time{})
-	if tcp, ok := conn.(interface{ CloseWrite() error }); ok {
-		_ = tcp.CloseWrite()
-	}
-	_, _ = io.Copy(io.Discard, conn)
 }
 
 // TimedOut reports whether err is a timeout.

@@ -50,13 +50,8 @@ func (s *Service) Create(ctx context.Context, c Caller, name string, sc *schema.
 	if !c.Permit(sc.Prefixes, false) {
 		return ErrNoPermission
 	}
-	if sc.Temporary > 0 {
-		if err := s.checkTemporary(c, sc); err != nil {
-			return err
-		}
-	}
-	if err := s.checkDefinition(ctx, sc); err != nil {
-		return err
+	if sc.Temporary > 0 && !c.Permit(sc.Prefixes, true) { // its expiry deletes the keys
+		return ErrNoPermission
 	}
 	err := s.define(ctx, c, &change{Kind: createIndex, DB: c.DB, Name: name, Args: sc.Args()})
 	// During an import, the keys to skip may be yet to come, and the expiry would delete them.
@@ -68,12 +63,9 @@ func (s *Service) Create(ctx context.Context, c Caller, name string, sc *schema.
 
 // Alter adds fields to an index; see schema.Schema.Add.
 func (s *Service) Alter(ctx context.Context, c Caller, name string, args []string) error {
-	return s.modify(ctx, c, name, change{Kind: alterIndex, Args: args}, func(ctx context.Context, def Definition, _ search.Query) error {
-		sc, err := def.Schema.Add(args)
-		if err != nil {
-			return err
-		}
-		return s.checkDefinition(ctx, sc)
+	return s.modify(ctx, c, name, change{Kind: alterIndex, Args: args}, func(_ context.Context, def Definition, _ search.Query) error {
+		_, err := def.Schema.Add(args)
+		return err
 	})
 }
 
@@ -173,9 +165,6 @@ func (s *Service) define(ctx context.Context, c Caller, ch *change) error {
 	if ch.usesReservedName() {
 		return errReservedName
 	}
-	if err := s.checkReleases(); err != nil {
-		return fmt.Errorf("ERR search requires a newer release on all nodes: %w", err)
-	}
 	if c.Txn != nil {
 		return s.defineLocked(c, ch)
 	}
@@ -201,18 +190,6 @@ func (s *Service) define(ctx context.Context, c Caller, ch *change) error {
 			return errClusterDown
 		}
 	}
-}
-
-// checkReleases returns an error if a node of an earlier release, which has no search channel,
-// prevents definitions. A node that is down matters only until the first definition, which raises
-// the data format of every shard.
-func (s *Service) checkReleases() error {
-	view := s.view()
-	err := view.CheckNodesRead(catalogFormat)
-	if err != nil && len(s.entries()) > 0 {
-		return view.CheckConnectedNodesRead(catalogFormat)
-	}
-	return err
 }
 
 // checkNested returns an error if a transaction cannot change definitions without other nodes.
@@ -384,7 +361,7 @@ func (s *Service) modifiedIndex(catalog *index.Manager, ch *change, old Definiti
 		if err != nil {
 			return nil, err
 		}
-		// Earlier releases recognize an extension only if the stored arguments are its prefix.
+		// The stored arguments stay a prefix, whatever the canonical form of the release that wrote them.
 		next.Args, next.Synonyms = slices.Concat(old.Entry.Args, sc.Args()[len(old.Schema.Args()):]), old.Entry.Synonyms
 	case updateSynonyms:
 		next = old.Entry.With(ch.termsUpdate(next.Version))

@@ -9,8 +9,7 @@ import (
 	"github.com/cairndb/cairn/engine/search/schema"
 )
 
-// A node of an earlier release serves queries from the old generation only if the stored arguments
-// are a prefix of the new ones. Its canonical form can differ from this release's.
+// The stored arguments may come from a release with another canonical form.
 func TestAlterExtendsTheStoredArguments(t *testing.T) {
 	s, _ := newService(t)
 	stored := strings.Fields("ON JSON PREFIX 1 p: LANGUAGE english SCORE 1 SCHEMA $.t AS t TAG SORTABLE")

@@ -25,7 +25,7 @@ type indexedKey struct {
 // deleteKeys deletes the documents of an index in the claimed slots (FT.DROPINDEX DD). It is
 // idempotent, so the coordinator repeats it if a slot moves meanwhile.
 func (j *shardJob) deleteKeys(ctx context.Context) error {
-	if j.schema.SkipInitialScan { // a coordinator of an earlier release does not check this
+	if j.schema.SkipInitialScan { // the coordinator may have checked an outdated definition
 		return errSkippedKeys
 	}
 	rows, err := j.a.shard.Rows(ctx, j.t, &j.search.Query, search.Wanted{})

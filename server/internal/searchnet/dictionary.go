@@ -56,9 +56,6 @@ func (s *Service) entry(db int, name string) (index.Entry, error) {
 
 // ChangeDictionary adds or deletes terms, and returns how many it has added or deleted.
 func (s *Service) ChangeDictionary(ctx context.Context, c Caller, name string, terms []string, add bool) (int, error) {
-	if err := s.checkPeers(ctx, "a dictionary"); err != nil {
-		return 0, err
-	}
 	terms = slices.DeleteFunc(slices.Clone(terms), func(term string) bool { return term == "" })
 	ch := &change{Kind: deleteTerms, DB: c.DB, Name: dictionaryPrefix + name, Args: terms}
 	if add {

@@ -40,12 +40,11 @@ const (
 	// opSeries runs a label query on the slots of a request.
 	opSeries
 
-	// opProbe does nothing. Releases without phonetic fields, segmented languages, payloads and
-	// spelling correction reject it.
+	// opProbe does nothing. Only release 1.0.0-rc.1 sends it.
 	opProbe
 	// opSpelling reads the slots of a request.
 	opSpelling
-	// opExtendedSearch is opSearch with options that earlier releases would ignore; see searchOp.
+	// opExtendedSearch is the same as opSearch. Only release 1.0.0-rc.1 sends it.
 	opExtendedSearch
 
 	// opNewer returns the entry of a name if it is newer than the given one.

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
@@ -12,7 +11,6 @@ import (
 	"github.com/cairndb/cairn/engine/search"
 	"github.com/cairndb/cairn/engine/search/index"
 	"github.com/cairndb/cairn/engine/search/schema"
-	"github.com/cairndb/cairn/engine/search/source"
 	"github.com/cairndb/cairn/server/internal/budget"
 )
 
@@ -68,7 +66,7 @@ func (s *Service) find(ctx context.Context, c Caller, name string) (Definition, 
 		return def, err
 	}
 	home := s.view().Owner(keys.Slot([]byte(name)))
-	if c.Txn != nil || home == nil || home.Myself || home.MaxFormat < catalogFormat {
+	if c.Txn != nil || home == nil || home.Myself {
 		return Definition{}, index.ErrNoIndex
 	}
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
@@ -150,12 +148,8 @@ func (s *Service) Search(ctx context.Context, c Caller, r *search.Request) (res 
 
 func (s *Service) gather(ctx context.Context, c Caller, def Definition, r *search.Request) (*search.Result, error) {
 	partial := false
-	op, option := searchOp(r)
 	res, err := search.Gather(ctx, r, s.shardsOf(def), func(ctx context.Context, r *search.Request) ([]*search.Result, error) {
-		g, err := s.scatter(ctx, c, def, &request{Op: op, Search: r})
-		if option != "" && isUnknownOp(err) {
-			return nil, fmt.Errorf("ERR %s requires a newer release on all nodes", option)
-		}
+		g, err := s.scatter(ctx, c, def, &request{Op: opSearch, Search: r})
 		if err != nil {
 			return nil, err
 		}
@@ -172,20 +166,6 @@ func (s *Service) gather(ctx context.Context, c Caller, def Definition, r *searc
 		res.Warnings = append(res.Warnings, partialWarning)
 	}
 	return res, err
-}
-
-// searchOp returns the op for r. If r has an option that an earlier release lacks, it also returns
-// the name of that option.
-func searchOp(r *search.Request) (_ op, option string) {
-	switch {
-	case r.ExplainScore:
-		return opExtendedSearch, "EXPLAINSCORE"
-	case r.Scorer == "HAMMING":
-		return opExtendedSearch, "SCORER HAMMING"
-	case r.Load != nil && slices.Contains(r.Load.Fields, source.Projection{Identifier: source.PayloadIdentifier}):
-		return opExtendedSearch, "WITHPAYLOADS"
-	}
-	return opSearch, ""
 }
 
 // shardsOf returns the number of shards that can hold keys of an index.
@@ -214,6 +194,5 @@ func (s *Service) TagValues(ctx context.Context, c Caller, name, field string) (
 
 func matchAllQuery(name string) search.Query { return search.Query{Index: name, Text: "*"} }
 
-// catalogFormat is the first data format in which nodes store definitions and serve the search
-// channel.
+// catalogFormat is the first data format in which nodes store definitions and time series.
 const catalogFormat = 2

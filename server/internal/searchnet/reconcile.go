@@ -67,10 +67,10 @@ func (s *Service) reconcileLoop() {
 	}
 }
 
-// peers returns the other primaries, or the other replicas, that are reachable and support search.
+// peers returns the other primaries, or the other replicas, that are reachable.
 func (s *Service) peers(primaries bool) (nodes []*cluster.Node) {
 	for _, n := range s.view().Nodes() {
-		if !n.Myself && (n.Primary == "") == primaries && !n.Fail && !n.Suspected && n.MaxFormat >= catalogFormat {
+		if !n.Myself && (n.Primary == "") == primaries && !n.Fail && !n.Suspected {
 			nodes = append(nodes, n)
 		}
 	}
@@ -116,7 +116,7 @@ func (s *Service) reconcileWith(ctx context.Context, nodes []*cluster.Node) []er
 // BeforeMove gives the target of a slot migration this node's definitions, so that it indexes the
 // keys as they arrive. If that fails, the target learns of them later and backfills.
 func (s *Service) BeforeMove(ctx context.Context, to slotmap.NodeID) {
-	if n := s.view().Node(to); n != nil && n.MaxFormat >= catalogFormat && len(s.entries()) > 0 {
+	if n := s.view().Node(to); n != nil && len(s.entries()) > 0 {
 		s.reconcileWith(ctx, []*cluster.Node{n})
 	}
 }

@@ -3,7 +3,6 @@ package searchnet
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
@@ -39,10 +38,6 @@ func (q *seriesQuery) valid() bool {
 // readable. It passes the result to yield in pages, in order of name, and never omits a shard. In
 // a transaction there is only one page.
 func (s *Service) Series(ctx context.Context, c Caller, r *search.SeriesRequest, readable []string, yield func(search.SeriesPart) error) error {
-	// A node that is down matters only if it owns slots, which scatter reports.
-	if err := s.view().CheckConnectedNodesRead(catalogFormat); err != nil {
-		return fmt.Errorf("ERR label queries require a newer release on all nodes: %w", err)
-	}
 	s.queries.Add(1)
 	q := seriesQuery{Request: r, Readable: readable}
 	if c.Txn == nil {

@@ -59,8 +59,6 @@ type Host interface {
 	CheckReplicas() error
 	// Unrestricted reports whether any client on the network may read and write all keys.
 	Unrestricted() bool
-	// CheckPeersRead returns an error that names a node or replica that does not read a data format.
-	CheckPeersRead(format int) error
 	// Importing reports whether the node is in import mode, in which nothing expires.
 	Importing() bool
 	// ReplicaReports is replication.Manager.NoteCoverage for the calls of UsesReported.

@@ -26,7 +26,6 @@ type plainHost struct{ Host }
 func (plainHost) WaitFinal(context.Context, *engine.Store, engine.Offset) error { return nil }
 func (plainHost) WriteDelay([][]byte) <-chan struct{}                           { return nil }
 func (plainHost) CheckReplicas() error                                          { return nil }
-func (plainHost) CheckPeersRead(int) error                                      { return nil }
 func (plainHost) Importing() bool                                               { return false }
 func (plainHost) ReplicaReports() (known, delay time.Duration)                  { return time.Hour, 0 }
 

@@ -2,12 +2,9 @@ package searchnet
 
 import (
 	"context"
-	"errors"
 
 	"github.com/cairndb/cairn/engine/search"
 )
-
-var errOldShard = errors.New("ERR FT.SPELLCHECK requires a newer release on all nodes")
 
 // Spelling compares the words of a query with the terms of all shards; see search.Shard.Spelling.
 func (s *Service) Spelling(ctx context.Context, c Caller, q search.Query, distance int) (res *search.Spelling, err error) {
@@ -24,8 +21,5 @@ func (s *Service) Spelling(ctx context.Context, c Caller, q search.Query, distan
 		}
 		return nil
 	})
-	if isUnknownOp(err) {
-		err = errOldShard
-	}
 	return res, err
 }

@@ -13,7 +13,6 @@ import (
 	"github.com/cairndb/cairn/cluster/slotmap"
 	"github.com/cairndb/cairn/engine/search"
 	"github.com/cairndb/cairn/engine/search/guard"
-	"github.com/cairndb/cairn/engine/search/schema"
 	"github.com/cairndb/cairn/engine/wake"
 )
 
@@ -22,23 +21,10 @@ import (
 // doubt restarts a timer: an index may expire late, but never early.
 
 const (
-	// temporaryFormat is the data format to which a temporary index raises a store.
-	temporaryFormat = 3
 	// minIdle replaces a shorter timeout. Keys record their last write in whole seconds, which must
 	// separate the keys of an idle index from those that are written while it expires.
 	minIdle = 2 * time.Second
 )
-
-// checkTemporary returns an error if the caller may not create a temporary index.
-func (s *Service) checkTemporary(c Caller, sc *schema.Schema) error {
-	if !c.Permit(sc.Prefixes, true) { // its expiry deletes the keys
-		return ErrNoPermission
-	}
-	if err := s.o.Host.CheckPeersRead(temporaryFormat); err != nil {
-		return fmt.Errorf("ERR TEMPORARY requires a newer release on all nodes: %w", err)
-	}
-	return nil
-}
 
 // ForgetTemporaries removes the temporary indexes of a node that has left its cluster. They would
 // otherwise spread to the next cluster that it joins, and delete that cluster's keys.

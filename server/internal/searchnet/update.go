@@ -11,7 +11,7 @@ import (
 )
 
 // Synonyms and dictionaries are loaded with many small changes, so nodes send each other only the
-// changed terms. A node gets the whole entry if it has missed a change, or has an earlier release.
+// changed terms. A node gets the whole entry if it has missed a change.
 
 // update changes the terms of the entry whose version is Base.
 type update struct {
@@ -48,10 +48,7 @@ func (s *Service) fetchNewer(ctx context.Context, db int, name string) {
 	known := []index.Entry{{DB: db, Name: name, Version: ours.Version}}
 	s.eachPeer(ctx, s.peers(true), func(ctx context.Context, id slotmap.NodeID) error {
 		res, err := s.call(ctx, id, &request{Op: opNewer, Entries: known})
-		switch {
-		case isUnknownOp(err):
-			return s.exchangeCatalogs(ctx, id, digestOf(s.entries()))
-		case err != nil:
+		if err != nil {
 			return err
 		}
 		return s.merge(ctx, res.Entries, true)
@@ -71,7 +68,7 @@ func (s *Service) newerThan(theirs *index.Entry) ([]index.Entry, error) {
 func (s *Service) send(ctx context.Context, to slotmap.NodeID, c committed) error {
 	if c.update != nil {
 		_, err := s.call(ctx, to, &request{Op: opUpdate, Update: c.update})
-		if !isUnknownOp(err) && !errors.Is(err, search.ErrVersion) {
+		if !errors.Is(err, search.ErrVersion) {
 			return err
 		}
 	}

@@ -87,11 +87,6 @@ func (t Total) Add(n uint64) uint64 {
 	return t.Load()
 }
 
-// Of is SumCalls. Programs can reach it through node.Node.Stats.
-//
-// Deprecated: Use SumCalls.
-func (s *Counters) Of(command int) *Calls { return s.SumCalls(command) }
-
 // SumCalls returns a snapshot of a command's counters, summed over all shards.
 func (s *Counters) SumCalls(command int) *Calls {
 	sum := new(Calls)

@@ -161,7 +161,7 @@ func (u *unanswered) isShared() bool {
 // recall half-closes a link on behalf of c. The node answers the requests that have started, and
 // its farewell lets a batch's other sessions send theirs again.
 func (l *link) recall(c *client) {
-	if l.isAttached() && !l.uploading.Load() && !l.halfClosed.Swap(true) {
+	if !l.uploading.Load() && !l.halfClosed.Swap(true) {
 		c.waited.Store(int64(clock()))
 		closeWrite(socketOf(l.conn))
 	}

@@ -27,10 +27,6 @@ const (
 func (s *session) newFeed(l *link, h *hub) *feed {
 	f := &feed{link: l}
 	f.detach = context.AfterFunc(h.replaced, func() {
-		if !l.isAttached() {
-			l.abort()
-			return
-		}
 		time.AfterFunc(moveTimeout, l.abort)
 		s.outMu.Lock()
 		defer s.outMu.Unlock()

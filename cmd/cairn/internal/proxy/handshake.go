@@ -13,7 +13,7 @@ import (
 // handshake gives a new or reused link the session's settings. If the node rejects them, it returns
 // a replyError, and the session ends after its running requests.
 func (s *session) handshake(l *link) error {
-	reused := l.isAttached()
+	reused := l.process != ""
 	l.loggedIn = false
 	open, rejection, err := s.greet(l)
 	switch {
@@ -58,32 +58,14 @@ func (s *session) greet(l *link) (open bool, rejection string, err error) {
 	case state == "OPEN" || state == "LOCKED":
 		l.process, l.greeted = process, clock()
 		return state == "OPEN", "", nil
-	case l.isAttached():
+	case l.process != "":
 		return false, "", errors.New(text)
 	case text == resp.ErrMaxClients || state == "DENIED": // the node has closed the link
 		return false, text, nil
 	case state != "NOAUTH" && state != "ERR":
 		return false, "", errors.New(text)
 	}
-	return s.greetOlderNode(l)
-}
-
-func (s *session) greetOlderNode(l *link) (open bool, rejection string, err error) {
-	requests := [][][]byte{words("HELLO")}
-	if s.o.Access.TLS != nil { // the proxy's certificate may have logged the link in
-		requests = slices.Insert(requests, 0, words("RESET"))
-	}
-	l.send(requests...)
-	for i := range requests {
-		rejection, err = l.status()
-		if i == len(requests)-1 && errorCode(rejection) == "NOAUTH" {
-			return false, "", err
-		}
-		if rejection != "" || err != nil {
-			return false, rejection, err
-		}
-	}
-	return true, "", nil
+	return false, "", replyError("ERR node " + l.addr + " rejects CAIRN.PROXY, which the proxy needs; it must run Cairn 1.0.0-rc.1 or later")
 }
 
 func (s *session) replaySettings(l *link) error {
@@ -104,9 +86,6 @@ func (s *session) replaySettings(l *link) error {
 	for _, args := range s.options {
 		requests = append(requests, args)
 	}
-	if s.mayActAsSentinel(l) {
-		requests = append(requests, words("READWRITE"))
-	}
 	l.send(requests...)
 	for i := range requests {
 		text, err := l.status()
@@ -125,11 +104,4 @@ func (s *session) replaySettings(l *link) error {
 	}
 	s.login, l.loggedIn, l.loginAt = loggedIn, true, clock()
 	return nil
-}
-
-// mayActAsSentinel reports whether cluster-sentinel-name may apply to a link to an older node. It
-// must then send READWRITE, or a replica would serve its reads and a failover would close it.
-func (s *session) mayActAsSentinel(l *link) bool {
-	v := s.cluster.view.Load()
-	return v.Cluster && len(v.Shards) == 1 && !l.isAttached()
 }

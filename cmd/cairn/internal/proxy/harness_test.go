@@ -201,7 +201,7 @@ func slotOfKey(key string) int { return int(keys.Slot([]byte(key))) }
 // fakeNode owns all slots, and answers data commands from a script.
 type fakeNode struct {
 	addr     string
-	attaches atomic.Bool   // it knows CAIRN.PROXY
+	tooOld   atomic.Bool   // it lacks CAIRN.PROXY
 	release  chan struct{} // see held
 	mu       sync.Mutex
 	replies  []string
@@ -250,11 +250,11 @@ func (n *fakeNode) answer(request string) string {
 	reply := n.replies[min(len(n.requests), len(n.replies)-1)]
 	switch _, port, _ := net.SplitHostPort(n.addr); {
 	case reply == hang && len(n.requests) >= len(n.replies):
-	case strings.HasPrefix(request, "CAIRN.PROXY") && n.attaches.Load():
+	case strings.HasPrefix(request, "CAIRN.PROXY") && !n.tooOld.Load():
 		return "+OPEN process"
 	case strings.HasPrefix(request, "CAIRN.PROXY"):
 		return "-ERR unknown command"
-	case request == "HELLO" || request == "READWRITE" || request == "UNWATCH" || request == "CLUSTER INFO":
+	case request == "HELLO" || request == "UNWATCH" || request == "CLUSTER INFO":
 		return "+OK"
 	case request == "CLUSTER SLOTS":
 		return fmt.Sprintf("*1\r\n*3\r\n:0\r\n:16383\r\n*3\r\n+127.0.0.1\r\n:%s\r\n+id", port)

@@ -33,7 +33,7 @@ type link struct {
 	in     *bufio.Reader
 	detach func() bool
 
-	// process identifies the node's process. It is empty for an older node, which lacks CAIRN.PROXY.
+	// process identifies the node's process. It is empty until the first handshake.
 	process     string
 	tenant      tenant // the last one, if the link has been in the pool
 	smallWrites int64  // of that tenant's client
@@ -54,8 +54,6 @@ type link struct {
 
 	writes writeState
 }
-
-func (l *link) isAttached() bool { return l.process != "" }
 
 var requestWriters = sync.Pool{New: func() any { return bufio.NewWriterSize(nil, 16<<10) }}
 
@@ -105,7 +103,7 @@ func (l *link) endWrite(w *bufio.Writer) {
 func (l *link) peekError() (text string, err error) {
 	if !l.farewell {
 		text, err = l.peekElement()
-		l.farewell = l.isAttached() && strings.HasPrefix(text, "CLOSING ")
+		l.farewell = strings.HasPrefix(text, "CLOSING ")
 	}
 	if l.farewell {
 		return "", errFarewell

@@ -86,17 +86,12 @@ func (s *session) confine(l *link) error {
 	if s.namespace == nil {
 		return nil
 	}
-	request := append(words("CAIRN.PROXY", "CONFINE"), s.namespace.prefix)
-	if !l.isAttached() { // an older node can only show that it denies some other key
-		request = words("EXISTS", "cairn-proxy-namespace-check")
-	}
-	l.send(request)
+	l.send(append(words("CAIRN.PROXY", "CONFINE"), s.namespace.prefix))
 	text, err := l.status()
-	denied := errorCode(text) == "NOPERM"
-	if err != nil || l.isAttached() && text == "" || !l.isAttached() && denied && !strings.Contains(text, "'exists'") {
+	if err != nil || text == "" {
 		return err
 	}
-	if l.isAttached() && !denied {
+	if errorCode(text) != "NOPERM" {
 		return errors.New(text)
 	}
 	return s.denyOn(l, fmt.Sprintf("NOPERM User %s has a namespace in cairn proxy, and must be limited to the key pattern ~%s*",

@@ -19,11 +19,7 @@ const (
 
 // checkAllowed lets a node check the user's permission for a command that the proxy emulates.
 func (s *session) checkAllowed(r *route) error {
-	o := &op{args: words("CAIRN.PROXY", "ALLOWED", r.Name), slot: s.namespace.slot}
-	_, err := s.fetchOK(o)
-	if o.reply.isError() && !o.link.isAttached() && o.link.loggedIn {
-		return replyError("ERR '" + r.Name + "' is not available in a namespace until node " + o.link.addr + " is upgraded")
-	}
+	_, err := s.fetchOK(&op{args: words("CAIRN.PROXY", "ALLOWED", r.Name), slot: s.namespace.slot})
 	return err
 }
 

@@ -173,7 +173,7 @@ func (n *node) call(ctx context.Context, access wire.Access, fn func(*wire.Conn)
 	return responded || err == nil, err
 }
 
-// readTicket gets none from an older node, or if the proxy's account lacks the permission.
+// readTicket gets none if the proxy's account lacks the permission.
 func (n *node) readTicket() error {
 	v, err := n.control.Do("CAIRN.PROXY", "TICKET")
 	if n.ticket.Store(nil); err == nil && v.Kind == '$' {

@@ -48,7 +48,7 @@ func (s *session) keepLinks() {
 	s.pool.mu.Lock()
 	defer s.pool.mu.Unlock()
 	s.links = slices.DeleteFunc(s.links, func(l *link) bool {
-		if !l.isAttached() || l.unverified != nil || l.halfClosed.Load() || l.farewell ||
+		if l.unverified != nil || l.halfClosed.Load() || l.farewell ||
 			s.stats.idleLinks.Load()*connBytes(linkBytes, s.o.Access.TLS) > s.budget.limit/16 || !l.detach() {
 			return false
 		}

@@ -36,7 +36,7 @@ func redirection(text, sender string) (wire.Hop, bool) {
 }
 
 // isRejection reports whether an error reply means that the node has not executed the op, and that
-// some node may soon. For a script, see also confirmRejection.
+// some node may soon. For a script, see also failedInScript.
 func (s *session) isRejection(o *op, text string) bool {
 	if text == "" {
 		return false
@@ -45,7 +45,7 @@ func (s *session) isRejection(o *op, text string) bool {
 	case "MOVED", "ASK":
 		return true
 	case scriptErrorCode:
-		return o.effect&runsScript != 0 && o.link.isAttached()
+		return o.effect&runsScript != 0
 	case "READONLY":
 		return s.cluster.view.Load().Cluster
 	case "TRYAGAIN", "CLUSTERDOWN", "LOADING":
@@ -255,7 +255,7 @@ func (s *session) receive(o *op) error {
 		}
 		return retryError{cause: err}
 	case s.isRejection(o, text):
-		if _, err := o.link.status(); err != nil || errorCode(text) == "READONLY" && !o.link.isAttached() { // the node may close it
+		if _, err := o.link.status(); err != nil {
 			s.drop(o.link)
 		}
 		o.rejection = text

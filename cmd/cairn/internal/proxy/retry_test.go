@@ -40,9 +40,7 @@ func TestRetries(t *testing.T) {
 		"an uncertain write": {"INCR a => -NOREPLICAS x", "-NOREPLICAS x", "INCR a"},
 		"a partly created index": {
 			"FT.CREATE i SCHEMA f TAG => -TRYAGAIN x", "-TRYAGAIN x", "FT.CREATE i SCHEMA f TAG"},
-		"a rejected script": {
-			"EVAL s 1 a x => 1", down + ";" + down + ";$-1;:1", "EVAL s 1 a x; EVAL 1 a; EVAL 1 a; EVAL s 1 a x"},
-		"a script's own error": {"EVAL s 1 a => " + down, down + ";$-1", "EVAL s 1 a; EVAL 1 a"},
+		"a script's own error": {"EVAL s 1 a => " + down, "-SCRIPTERROR " + down[1:], "EVAL s 1 a"},
 		"a rejected transaction": {
 			"MULTI => OK; INCR a => QUEUED; EXEC => [1]",
 			"+OK;" + moved + ";-EXECABORT x;+OK;+QUEUED;" + moved + ";+OK;+QUEUED;*1\r\n:1",
@@ -84,8 +82,8 @@ func TestRetries(t *testing.T) {
 	}
 }
 
-// TestRetriesOnAttachedLinks covers the replies that only a node with CAIRN.PROXY sends.
-func TestRetriesOnAttachedLinks(t *testing.T) {
+// TestRetriesWithProxyProtocol covers the replies that a node sends only to a proxy.
+func TestRetriesWithProxyProtocol(t *testing.T) {
 	t.Parallel()
 	const farewell, down = "-CLOSING x", "-CLUSTERDOWN x"
 	const split = "MULTI => OK; INCR a => QUEUED; INCR b => QUEUED; EXEC => "
@@ -108,13 +106,22 @@ func TestRetriesOnAttachedLinks(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			n := startFakeNode(t, strings.Split(test.replies, ";")...)
-			n.attaches.Store(true)
 			p := startProxy(t, n.addr, func(o *Options) { o.SplitTransactions = []string{"default"} })
 			p.cluster.splitUntil.Store(math.MaxInt64)
 			if connect(t, p.addr).play(test.client); n.received() != test.node {
 				t.Errorf("the node received %q, want %q", n.received(), test.node)
 			}
 		})
+	}
+}
+
+func TestNodeWithoutProxyProtocolIsNamed(t *testing.T) {
+	t.Parallel()
+	n := startFakeNode(t, "+v")
+	n.tooOld.Store(true)
+	connect(t, startProxy(t, n.addr).addr).play("GET a => -ERR node " + n.addr + " rejects CAIRN.PROXY...")
+	if got := n.received(); got != "" {
+		t.Errorf("the node received %q", got)
 	}
 }
 

@@ -242,8 +242,8 @@ func (s *session) collect(ops []op) {
 		s.settle(o, text, err)
 	}
 	s.unanswered.clear()
-	for i := range ops { // this needs idle links
-		if o := &ops[i]; o.rejection != "" && o.effect&runsScript != 0 && !s.confirmRejection(o) {
+	for i := range ops {
+		if o := &ops[i]; o.failedInScript() {
 			o.finishScript()
 		}
 	}

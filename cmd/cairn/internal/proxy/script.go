@@ -1,88 +1,31 @@
 package proxy
 
 import (
-	"bytes"
 	"cmp"
 	"errors"
 	"slices"
-	"strconv"
 	"strings"
-
-	"github.com/cairndb/cairn/engine/keys"
-	"github.com/cairndb/cairn/server/resp"
 )
 
 // A script can write and then return any error, including one that looks like a rejection. A node
-// marks such an error with scriptErrorCode. With an older node, the proxy relies on the reply to a
-// probe: the same command with the same keys, but without a script. A probe is routed like the
-// request, and needs the same permissions.
+// marks such an error with scriptErrorCode.
 
 const scriptErrorCode = "SCRIPTERROR"
 
-// probe returns a retryError if the op's node currently rejects it.
-func (s *session) probe(o *op) error {
-	n, _ := resp.ParseInt(o.args[2])
-	args := slices.Clone(o.args[:3+min(max(n, 0), int64(len(o.args)-3))])
-	args[1] = bytes.Repeat([]byte{' '}, 40) // an empty script, an unknown SHA-1 or an invalid name
-	if err := s.attempt(&op{args: args, link: o.link, ask: o.ask}); err != nil {
-		return err
-	}
-	if _, err := o.link.status(); err != nil {
-		s.drop(o.link)
-		return retryError{cause: err}
-	}
-	return nil
-}
-
-// attemptScript is like attempt. While the slot is unsettled, it probes first, because a rejection
-// cannot be confirmed once the node has started to serve the slot.
+// attemptScript is like attempt, but does not take a script's own error for a rejection.
 func (s *session) attemptScript(o *op) error {
 	o.link.load(o.script)
-	if !o.link.isAttached() && (o.rejection != "" || s.cluster.isUnsettled(o.slot, clock())) {
-		if err := s.probe(o); err != nil {
-			return err
-		}
-	}
 	err := s.attempt(o)
-	if failure, ok := errors.AsType[retryError](err); !ok || failure.cause != nil {
+	if failure, ok := errors.AsType[retryError](err); !ok || failure.cause != nil || !o.failedInScript() {
 		return err
-	}
-	if s.confirmRejection(o) {
-		if o.link.isAttached() {
-			return err
-		}
-		// The next probe finds the node. An address from a script must never get credentials.
-		return retryError{rejection: resp.ErrSlotMoving}
 	}
 	o.reply = errorReply(o.rejection)
 	o.finishScript()
 	return nil
 }
 
-// confirmRejection reports whether o.rejection came from the node rather than from the script.
-func (s *session) confirmRejection(o *op) bool {
-	if o.link.isAttached() {
-		return errorCode(o.rejection) != scriptErrorCode
-	}
-	failure, rejected := errors.AsType[retryError](s.probe(o))
-	if !rejected || failure.rejection == o.rejection {
-		return rejected
-	}
-	// Since the rejection, the migration may have advanced, or the node may have shut down.
-	next, stillRedirected := redirection(failure.rejection, o.link.addr)
-	to, redirected := redirection(o.rejection, o.link.addr)
-	if !redirected {
-		return stillRedirected && o.rejection == resp.ErrTryAgain
-	}
-	if o.slot >= keys.Slots || strings.Fields(o.rejection)[1] != strconv.Itoa(o.slot) || to.Addr == o.link.addr {
-		return false
-	}
-	if stillRedirected {
-		return next.Addr == to.Addr
-	}
-	return slices.Contains(s.cluster.view.Load().members(), to.Addr) && s.cluster.refresh(s.ctx, to.Addr) == nil &&
-		s.cluster.view.Load().owner(o.slot) == to.Addr
-}
+// failedInScript reports whether o.rejection came from a script rather than from the node.
+func (o *op) failedInScript() bool { return errorCode(o.rejection) == scriptErrorCode }
 
 // finishScript treats an apparent rejection as the script's result.
 func (o *op) finishScript() {

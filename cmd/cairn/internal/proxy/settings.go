@@ -131,9 +131,7 @@ func (s *session) adopt(name string, args [][]byte, applied *link) error {
 			s.drop(l)
 			continue
 		}
-		if l.loggedIn = true; isLogin && s.mayActAsSentinel(l) {
-			l.succeeds(words("READWRITE"))
-		}
+		l.loggedIn = true
 	}
 	if s.denied != nil || s.subscription == nil {
 		return s.denied

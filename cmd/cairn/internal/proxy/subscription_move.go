@@ -88,9 +88,6 @@ func (s *session) moveSubscription(sub *subscription) error {
 // the old feed has them too.
 func (sub *subscription) repeatOn(f *feed) error {
 	l := f.link
-	if !l.isAttached() {
-		return errors.ErrUnsupported
-	}
 	_ = l.conn.SetReadDeadline(time.Now().Add(moveTimeout / 2))
 	for name, set := range map[string]map[string]struct{}{"SUBSCRIBE": sub.channels, "PSUBSCRIBE": sub.patterns} {
 		if len(set) > 0 {
@@ -130,7 +127,7 @@ func (s *session) drainFeed(sub *subscription) error {
 			return copyValues(io.Discard, l.in, 1)
 		case next == feedNotice:
 		case !sub.stamps.present:
-			return errors.New("a message from an older node could be delivered twice")
+			return errors.New("a message without a stamp could be delivered twice")
 		default:
 			if err := s.relayMessage(sub); err != nil {
 				return err

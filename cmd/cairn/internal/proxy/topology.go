@@ -86,8 +86,8 @@ type cluster struct {
 	reshardingUntil atomic.Int64
 	// splitUntil is the clock value until which a sole shard is known to reject cross-slot requests.
 	splitUntil atomic.Int64
-	// hub is the node for pub/sub. All clients use the same one, which saves forwarding messages, and
-	// because an older node counts only its own subscribers. It stays the hub as a replica.
+	// hub is the node for pub/sub. All clients use the same one, which saves forwarding messages.
+	// It stays the hub as a replica.
 	hub     atomic.Pointer[hub]
 	suspect chan string // requests a refresh, from the given node if it is not ""
 

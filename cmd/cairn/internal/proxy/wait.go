@@ -54,7 +54,7 @@ type orphanedWrites struct {
 // releaseWrites keeps the writes of a closed link. After a recall, which another client of a batch
 // can cause, they pass to the next link to the same process.
 func (s *session) releaseWrites(l *link) {
-	if l.writes.last != 0 && l.isAttached() && l.halfClosed.Load() {
+	if l.writes.last != 0 && l.halfClosed.Load() {
 		s.recalled = append(s.recalled, l)
 	} else {
 		s.orphan(l.writes)

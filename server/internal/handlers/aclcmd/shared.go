@@ -15,12 +15,12 @@ import (
 // CAIRN.ACL applies ACL changes to all nodes of a cluster. See acl.Shared.
 
 func sharedACLRow(name string, arity int, run func(*command.Ctx), summary string, args ...arg.Doc) *command.Command {
-	return &command.Command{Name: "cairn.acl|" + name, Arity: arity, Flags: command.Admin | command.NoScript | command.Unlocked | command.NoMulti | command.Loading | command.Stale, Run: run, Group: "server", Since: "0.3.0",
+	return &command.Command{Name: "cairn.acl|" + name, Arity: arity, Flags: command.Admin | command.NoScript | command.Unlocked | command.NoMulti | command.Loading | command.Stale, Run: run, Group: "server", Since: "1.0.0",
 		Complexity: "O(N) where N is the number of users and nodes.", Summary: summary, Args: args}
 }
 
 var sharedACLCommands = []*command.Command{{
-	Name: "cairn.acl", Arity: -2, Flags: command.Unlocked, Group: "server", Since: "0.3.0", Complexity: "Depends on subcommand.",
+	Name: "cairn.acl", Arity: -2, Flags: command.Unlocked, Group: "server", Since: "1.0.0", Complexity: "Depends on subcommand.",
 	Summary: "Manages cluster-wide users. See cairn cluster acl.",
 	Sub: []*command.Command{
 		sharedACLRow("deluser", -3, sharedDelUser, "Deletes users on all nodes of the cluster and closes their connections.",

@@ -8,7 +8,7 @@ import (
 	"github.com/cairndb/cairn/server/command/arg"
 )
 
-var configPersistRow = configRow("config|persist", -4, "0.3.0", configPersist,
+var configPersistRow = configRow("config|persist", -4, "1.0.0", configPersist,
 	"Saves directives for the next start, and applies those that can change at run time.",
 	"O(N) where N is the size of the configuration file", func(c *command.Command) {
 		c.Flags |= command.Slow // it syncs a file

@@ -13,7 +13,7 @@ func scrubRow(name string, arity int, run func(*command.Ctx), complexity, summar
 	return &command.Command{
 		Name: "cairn.scrub|" + name, Arity: arity, Run: run,
 		Flags: command.Admin | command.NoScript | command.Unlocked | command.Loading | command.Stale,
-		Group: "server", Since: "0.5.0", Complexity: complexity, Summary: summary, Args: args,
+		Group: "server", Since: "1.0.0", Complexity: complexity, Summary: summary, Args: args,
 	}
 }
 
@@ -27,7 +27,7 @@ func unaudited(c *command.Command) *command.Command {
 const inBackground = "O(N) in the background, where N is the size of the node's data"
 
 var scrubCommands = []*command.Command{{
-	Name: "cairn.scrub", Arity: -2, Flags: command.Unlocked, Group: "server", Since: "0.5.0", Complexity: "Depends on subcommand.",
+	Name: "cairn.scrub", Arity: -2, Flags: command.Unlocked, Group: "server", Since: "1.0.0", Complexity: "Depends on subcommand.",
 	Summary: "Verifies and repairs the node's data.",
 	Sub: []*command.Command{
 		scrubRow("start", -2, scrubStart, inBackground, "Starts to verify the node's files and to compare its replicas with it.",

@@ -9,14 +9,14 @@ import (
 )
 
 var backupCommands = []*command.Command{{
-	Name: "cairn.backup", Arity: -2, Flags: command.Unlocked, Group: "server", Since: "0.2.0", Complexity: "Depends on subcommand.",
+	Name: "cairn.backup", Arity: -2, Flags: command.Unlocked, Group: "server", Since: "1.0.0", Complexity: "Depends on subcommand.",
 	Summary: "Controls backups. Used internally by cairn backup.",
 	Sub: []*command.Command{
 		{Name: "cairn.backup|start", Arity: 3, Flags: command.Admin | command.NoScript | command.Unlocked | command.NoMulti, Run: backupStart,
-			Group: "server", Since: "0.2.0", Complexity: "O(N) in the background, where N is the amount of data changed since the last snapshot",
+			Group: "server", Since: "1.0.0", Complexity: "O(N) in the background, where N is the amount of data changed since the last snapshot",
 			Summary: "Starts a named backup of this node.", Args: []arg.Doc{arg.String("name")}},
 		{Name: "cairn.backup|status", Arity: 2, Flags: command.Admin | command.NoScript | command.Unlocked | command.Loading | command.Stale, Run: backupStatus,
-			Group: "server", Since: "0.2.0", Complexity: "O(1)", Summary: "Returns the progress of the most recently started named backup."},
+			Group: "server", Since: "1.0.0", Complexity: "O(1)", Summary: "Returns the progress of the most recently started named backup."},
 	},
 }}
 

@@ -35,24 +35,24 @@ import (
 const maxCut = 10 * time.Second
 
 var cutCommands = []*command.Command{{
-	Name: "cairn.cut", Arity: -2, Flags: command.Unlocked, Group: "server", Since: "0.2.0", Complexity: "Depends on subcommand.",
+	Name: "cairn.cut", Arity: -2, Flags: command.Unlocked, Group: "server", Since: "1.0.0", Complexity: "Depends on subcommand.",
 	Summary: "Takes a consistent cut across the logs of all shards for a cluster backup.",
 	Sub: []*command.Command{
 		{Name: "cairn.cut|begin", Arity: 3, Flags: command.Admin | command.NoScript | command.Unlocked | command.NoMulti, Run: beginCut,
-			Group: "server", Since: "0.2.0", Complexity: "O(N) where N is the number of slots",
+			Group: "server", Since: "1.0.0", Complexity: "O(N) where N is the number of slots",
 			Summary: "Pauses writes until CAIRN.CUT END or the timeout, and returns the end offset of this primary's log. With a timeout of 0, writes are not paused.",
 			Args:    []arg.Doc{arg.Integer("milliseconds")}},
 		{Name: "cairn.cut|end", Arity: 2, Flags: command.Admin | command.NoScript | command.Unlocked | command.NoMulti, Run: endCut,
-			Group: "server", Since: "0.2.0", Complexity: "O(1)",
+			Group: "server", Since: "1.0.0", Complexity: "O(1)",
 			Summary: "Resumes writes. Returns 1 if no primary of the shard has accepted a write since BEGIN."},
 		{Name: "cairn.cut|snapshot", Arity: 2, Flags: command.Admin | command.NoScript | command.Unlocked | command.NoMulti, Run: cutSnapshot,
-			Group: "server", Since: "0.2.0", Complexity: "O(N) in the background, where N is the amount of data changed since the last snapshot",
+			Group: "server", Since: "1.0.0", Complexity: "O(N) in the background, where N is the amount of data changed since the last snapshot",
 			Summary: "Starts a backup snapshot. Returns 1 if this node takes its shard's snapshot, and 0 if another node does."},
 		{Name: "cairn.cut|archived", Arity: 4, Flags: command.Admin | command.NoScript | command.Unlocked | command.NoMulti, Run: cutArchived,
-			Group: "server", Since: "0.2.0", Complexity: "O(N) where N is the amount of log that is not archived yet",
+			Group: "server", Since: "1.0.0", Complexity: "O(N) where N is the amount of log that is not archived yet",
 			Summary: "Waits until this primary's log is archived up to an offset.", Args: []arg.Doc{arg.String("term"), arg.Integer("offset")}},
 		{Name: "cairn.cut|name", Arity: 3, Flags: command.Admin | command.NoScript | command.Unlocked | command.NoMulti, Run: cutName,
-			Group: "server", Since: "0.2.0", Complexity: "O(1)",
+			Group: "server", Since: "1.0.0", Complexity: "O(1)",
 			Summary: "Saves a cut as a named backup. The log of each shard must already be archived up to the cut's offset.", Args: []arg.Doc{arg.String("json")}},
 	},
 }}

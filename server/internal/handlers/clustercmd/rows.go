@@ -78,7 +78,7 @@ var clusterCommands = []*command.Command{{
 			"O(N) where N is the total number of slots based on arguments. O(N*log(N)) with ORDERBY subcommand.")),
 		slotsRow(nondeterministic(clusterReadRow("slots", 2, "3.0.0", clusterSlots, "Lists the slot ranges with their nodes.",
 			"O(N) where N is the total number of cluster nodes"))),
-		clusterRow("trimslots", 4, "0.5.0", command.Admin|command.NoScript|command.NoMulti|command.Slow, clusterTrimSlots,
+		clusterRow("trimslots", 4, "1.0.0", command.Admin|command.NoScript|command.NoMulti|command.Slow, clusterTrimSlots,
 			"Deletes this node's keys in a range of slots that other shards own, and returns their number.",
 			"O(N) where N is the number of slots in the range.", arg.Integer("start-slot"), arg.Integer("end-slot")),
 	},
@@ -122,7 +122,7 @@ func clusterChangeRow(name string, arity int, since string, run func(*command.Ct
 
 // clusterCairnRow returns the row of a Cairn-specific subcommand.
 func clusterCairnRow(name string, arity int, run func(*command.Ctx), summary string) *command.Command {
-	return clusterChangeRow(name, arity, "0.1.0", run, summary, "O(N) where N is the number of nodes")
+	return clusterChangeRow(name, arity, "1.0.0", run, summary, "O(N) where N is the number of nodes")
 }
 
 // clusterMigrationRow returns the row of one of Valkey's slot migration subcommands.

@@ -8,7 +8,7 @@ import (
 
 var replayCommands = []*command.Command{{
 	Name: "cairn.replay", Arity: 2, Flags: sessionFlags | command.NoScript, Run: replay,
-	Categories: []string{"connection"}, Group: "connection", Since: "0.5.0", Complexity: "O(1)",
+	Categories: []string{"connection"}, Group: "connection", Since: "1.0.0", Complexity: "O(1)",
 	Summary: "Internal: runs the connection's commands as their source did: a Redis version, VALKEY or UNKNOWN.",
 	Args:    []arg.Doc{arg.String("source")},
 }}

@@ -18,7 +18,7 @@ func Commands() []*command.Command { return rows }
 var rows = []*command.Command{
 	{
 		Name: "tally.add", Arity: 4, Flags: command.Write | command.DenyOOM | command.Fast, Run: add,
-		Group: "tally", Since: "0.3.0", Complexity: "O(1)",
+		Group: "tally", Since: "1.0.0", Complexity: "O(1)",
 		Categories: []string{"tally"},
 		Summary:    "Increases the count of a name in a tally.",
 		Keys:       []command.KeySpec{{Flags: []string{"RW", "access", "update"}, BeginIndex: 1, Step: 1}},
@@ -26,7 +26,7 @@ var rows = []*command.Command{
 	},
 	{
 		Name: "tally.get", Arity: 3, Flags: command.ReadOnly | command.Fast, Run: get,
-		Group: "tally", Since: "0.3.0", Complexity: "O(1)",
+		Group: "tally", Since: "1.0.0", Complexity: "O(1)",
 		Categories: []string{"tally"},
 		Summary:    "Returns the count of a name in a tally.",
 		Keys:       []command.KeySpec{{Flags: []string{"RO", "access"}, BeginIndex: 1, Step: 1}},

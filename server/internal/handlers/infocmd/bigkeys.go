@@ -31,7 +31,7 @@ const (
 )
 
 var bigKeysRow = &command.Command{
-	Name: "memory|bigkeys", Arity: -2, Flags: command.ReadOnly | command.Slow | command.NoScript, Run: memoryBigKeys, Group: "server", Since: "0.2.0",
+	Name: "memory|bigkeys", Arity: -2, Flags: command.ReadOnly | command.Slow | command.NoScript, Run: memoryBigKeys, Group: "server", Since: "1.0.0",
 	Complexity: "O(N) where N is the number of keys in the largest slots; at most 0.2 seconds.",
 	Categories: []string{"keyspace", "dangerous"},
 	Summary:    "Returns the largest keys in the database, in descending order of stored size.",

@@ -217,7 +217,7 @@ func restore(c *command.Ctx) {
 // dumpCommands are specific to Cairn. DUMP and RESTORE are among the generic commands.
 var dumpCommands = []*command.Command{{
 	Name: "cairn.load", Arity: -3, Flags: command.Write | command.DenyOOM | command.Quick | command.Dense, Run: load, ImportsLinks: valuesHaveLinks,
-	Group: "server", Since: "0.2.0", Complexity: "O(N) where N is the size of the values",
+	Group: "server", Since: "1.0.0", Complexity: "O(N) where N is the size of the values",
 	Categories: []string{"keyspace", "dangerous"},
 	Summary:    "Creates or replaces keys. Used internally by cairn load.",
 	Keys:       []command.KeySpec{{Flags: []string{"OW", "update"}, BeginIndex: 1, LastKey: -1, Step: 2}},

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"net"
-	"os"
 	"strconv"
 	"strings"
 	"time"
@@ -142,7 +141,6 @@ type migrator struct {
 	shared      *keymigrate.Manager
 	primaryTerm context.Context    // canceled when this node stops being a primary
 	to          *keymigrate.Target // nil until there is something to send
-	failed      *keymigrate.Target // failed, but may still deliver data already sent
 
 	found   bool   // one of the keys exists
 	authed  bool   // the target has accepted the credentials of this request on s.to
@@ -237,17 +235,8 @@ func (s *migrator) withoutStore(wait func() error) (err error) {
 
 // release returns the connection to the cache.
 func (s *migrator) release() {
-	s.closeFailed()
 	if s.to != nil {
 		s.shared.Targets.Put(s.to)
-	}
-}
-
-// closeFailed closes the failed connection, if any.
-func (s *migrator) closeFailed() {
-	if s.failed != nil {
-		_ = s.failed.Close()
-		s.failed = nil
 	}
 }
 
@@ -255,23 +244,6 @@ func (s *migrator) await(wait <-chan struct{}) error {
 	select {
 	case <-wait:
 		return nil
-	case <-s.shared.Context().Done():
-		return s.shared.Context().Err()
-	}
-}
-
-// awaitEarlierMigrate waits until data from an earlier MIGRATE can no longer arrive after the data
-// of this one. The request's timeout applies, because the target causes the wait.
-func (s *migrator) awaitEarlierMigrate(over <-chan struct{}) error {
-	timer := time.NewTimer(s.timeout)
-	defer timer.Stop()
-	select {
-	case <-over:
-		return nil
-	case <-timer.C:
-		return &linkError{"reading to target instance", os.ErrDeadlineExceeded}
-	case <-s.primaryTerm.Done():
-		return errDemoted
 	case <-s.shared.Context().Done():
 		return s.shared.Context().Err()
 	}
@@ -322,12 +294,9 @@ func (s *migrator) add(b *batch, k engine.Key) (wait func() error, err error) {
 		if other := s.shared.InFlight.Add(b.sent, k.Name); other != nil {
 			return func() error { return s.await(other) }, nil
 		}
-		// Check for stale copies after the key is in flight, when no other MIGRATE can create one.
+		// Check for duplicates after the key is in flight, when no other MIGRATE can create one.
 		if duplicated, _ := s.shared.Duplicated(k.Slot, k.Name, true); duplicated {
 			return func() error { return s.shared.AwaitNoDuplicates(k.Slot, s.timeout) }, nil
-		}
-		if drained := s.shared.StaleCopies.Drained(k.Name, s.addr); drained != nil {
-			return func() error { return s.awaitEarlierMigrate(drained) }, nil
 		}
 	}
 	payload, err := rdb.Dump(nil, txn, k, rec, s.c.Node.Config.ProtoMaxBulkLen())
@@ -362,25 +331,24 @@ func (s *migrator) move(b *batch) error {
 		return errDemoted
 	}
 	// If the deletion may be in the log, the target may have the only copies.
-	s.recordStaleCopies(b, err == nil || errors.Is(err, engine.ErrUncertain))
+	s.recordDuplicates(b, err == nil || errors.Is(err, engine.ErrUncertain))
 	if err != nil {
 		return err
 	}
 	return sent
 }
 
-// recordStaleCopies records the keys that remain on this node although the target may have a copy.
+// recordDuplicates records the keys that remain on this node although the target may have a copy.
 // removed reports whether the acknowledged keys were deleted. Only database 0 matters, because ASK
 // redirects clients only there.
-func (s *migrator) recordStaleCopies(b *batch, removed bool) {
-	if s.c.Node.Cluster == nil || s.c.DB != 0 || s.db != 0 {
+func (s *migrator) recordDuplicates(b *batch, removed bool) {
+	if s.c.Node.Cluster == nil || !b.transfer || s.c.DB != 0 || s.db != 0 {
 		return
 	}
-	var names, auth []string       // copies, because the arguments are reused after the reply
+	var names []string             // copies, because the arguments are reused after the reply
 	moved := make(map[string]bool) // a request may name a key twice
 	for i := range b.keys {
 		if k := &b.keys[i]; k.acked && removed {
-			s.shared.StaleCopies.Remove(k.Name)
 			moved[string(k.Name)] = true
 		}
 	}
@@ -389,18 +357,7 @@ func (s *migrator) recordStaleCopies(b *batch, removed bool) {
 			names = append(names, string(k.Name))
 		}
 	}
-	if len(names) == 0 {
-		return
-	}
-	if b.transfer {
-		s.shared.AddDuplicates(s.primaryTerm, names)
-		return
-	}
-	for _, arg := range s.auth {
-		auth = append(auth, string(arg))
-	}
-	s.shared.DeleteStaleCopies(s.primaryTerm, names, s.addr, auth, s.failed)
-	s.failed = nil
+	s.shared.AddDuplicates(s.primaryTerm, names)
 }
 
 // remove deletes the keys of a batch that the target has acknowledged. They are unchanged since
@@ -471,7 +428,8 @@ func (s *migrator) deliver(b *batch) error {
 		}
 		if s.to != nil {
 			s.shared.Targets.CloseIdle(s.addr)
-			s.failed, s.to = s.to, nil
+			_ = s.to.Close()
+			s.to = nil
 		}
 		if b.transfer { // only a fence keeps its keys from arriving after those of a retry
 			return err
@@ -479,7 +437,6 @@ func (s *migrator) deliver(b *batch) error {
 		if s.retried || keymigrate.TimedOut(err) || s.shared.Context().Err() != nil || s.primaryTerm.Err() != nil || b.anyAcked() || s.refusal != "" {
 			return err
 		}
-		s.closeFailed() // the target has already closed its end
 		s.retried, b.resent = true, b.written
 	}
 }

@@ -27,7 +27,7 @@ var overwritesKey = []command.KeySpec{{Flags: []string{"OW", "update"}, BeginInd
 
 var replaceCommands = []*command.Command{{
 	Name: "cairn.replace", Arity: -7, Flags: command.Write | command.DenyOOM | command.Quick | command.NoScript, Run: replace,
-	Group: "server", Since: "0.5.0", Complexity: "That of the writes",
+	Group: "server", Since: "1.0.0", Complexity: "That of the writes",
 	Categories: []string{"keyspace"}, Keys: overwritesKey,
 	Summary: "Internal: replaces a key atomically with the value that a sequence of writes builds.",
 	Args: []arg.Doc{
@@ -37,13 +37,13 @@ var replaceCommands = []*command.Command{{
 	},
 }, {
 	Name: "cairn.unstage", Arity: 3, Flags: command.Write | command.Slow | command.NoScript | command.NoWakeup, Run: unstage,
-	Group: "server", Since: "0.5.0", Complexity: "O(1)",
+	Group: "server", Since: "1.0.0", Complexity: "O(1)",
 	Categories: []string{"keyspace"}, Keys: []command.KeySpec{{Flags: []string{"RM", "delete"}, BeginIndex: 1, Step: 1}},
 	Summary: "Internal: discards an incomplete value of CAIRN.REPLACE.",
 	Args:    []arg.Doc{arg.Key("key", 0), arg.Integer("id")},
 }, {
 	Name: "cairn.loadchunk", Arity: -4, Flags: command.Write | command.DenyOOM, Run: loadChunk, Costly: command.AlwaysCostly,
-	Group: "server", Since: "0.5.0", Complexity: "O(N) where N is the size of the chunk",
+	Group: "server", Since: "1.0.0", Complexity: "O(N) where N is the size of the chunk",
 	Categories: []string{"keyspace"}, Keys: []command.KeySpec{{Flags: []string{"RW", "update"}, BeginIndex: 1, Step: 1}},
 	Summary: "Internal: adds a chunk to a vector set or a sketch that is loaded in parts.",
 	Args:    []arg.Doc{arg.Key("key", 0), arg.String("type"), arg.String("field").Many()},

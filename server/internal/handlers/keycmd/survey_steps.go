@@ -17,25 +17,25 @@ import (
 const surveyFlags = command.ReadOnly | command.Slow | command.NoScript | command.NoMulti | command.NoTouch
 
 var surveyCommands = []*command.Command{{
-	Name: "cairn.keys", Arity: -2, Group: "generic", Since: "0.4.0", Complexity: "Depends on subcommand.",
+	Name: "cairn.keys", Arity: -2, Group: "generic", Since: "1.0.0", Complexity: "Depends on subcommand.",
 	Summary: "Examines keys in bounded steps. Used internally by cairn keys and cairn export.",
 	Sub: []*command.Command{
 		{
 			Name: "cairn.keys|scan", Arity: -4, Flags: surveyFlags, Run: surveyScan, ScanMemory: longScanMemory,
-			Group: "generic", Since: "0.4.0", Complexity: "O(N) where N is the count", Categories: []string{"keyspace"},
+			Group: "generic", Since: "1.0.0", Complexity: "O(N) where N is the count", Categories: []string{"keyspace"},
 			Summary: "Returns the name, type, expiry time and size of the keys between two SCAN cursors.",
 			Args:    stepArgs(arg.Token("payloads", "PAYLOADS").Opt()),
 			Tips:    []string{"nondeterministic_output"},
 		},
 		{
 			Name: "cairn.keys|slots", Arity: 2, Flags: surveyFlags, Run: surveySlots,
-			Group: "generic", Since: "0.4.0", Complexity: "O(N) where N is the number of slots", Categories: []string{"keyspace"},
+			Group: "generic", Since: "1.0.0", Complexity: "O(N) where N is the number of slots", Categories: []string{"keyspace"},
 			Summary: "Returns the number of keys and bytes in each of the node's slots.",
 			Tips:    []string{"nondeterministic_output"},
 		},
 		{
 			Name: "cairn.keys|usage", Arity: -4, Flags: surveyFlags, Run: surveyUsage, ScanMemory: longScanMemory,
-			Group: "generic", Since: "0.4.0", Complexity: "O(N) where N is the count", Categories: []string{"keyspace"},
+			Group: "generic", Since: "1.0.0", Complexity: "O(N) where N is the count", Categories: []string{"keyspace"},
 			Summary: "Returns the count and size of the keys between two SCAN cursors, grouped by prefix.",
 			Args: stepArgs(arg.String("prefix").After("PREFIX").Opt(), arg.String("separator").After("SEPARATOR").Opt(),
 				arg.Integer("depth").After("DEPTH").Opt(), arg.Token("largeonly", "LARGEONLY").Opt()),

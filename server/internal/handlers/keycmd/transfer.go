@@ -2,8 +2,8 @@ package keycmd
 
 import (
 	"context"
-	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -21,11 +21,12 @@ import (
 //	RESTORE-ASKING …                for each key
 //	CAIRN.TRANSFER SYNC timeout     replies when the keys are on the disks of the whole shard
 //
-// Other targets reject the first command, and receive only the keys.
+// Other targets reject the first command, and receive only the keys. They get no keys of a
+// MIGRATING slot, because its clients would be redirected to copies that a failure has left.
 
 var transferCommands = []*command.Command{{
 	Name: "cairn.transfer", Arity: 3, Flags: command.Unlocked | command.AfterCommit | command.NoScript | command.NoMulti, Run: transfer,
-	Group: "server", Since: "0.5.0", Complexity: "O(1)",
+	Group: "server", Since: "1.0.0", Complexity: "O(1)",
 	Categories: []string{"keyspace", "dangerous"},
 	Summary:    "Begins a batch of migrated keys, or waits until the shard has synced it. Used internally by MIGRATE.",
 	Args: []arg.Doc{
@@ -88,13 +89,17 @@ var errNoLease = cluster.TryAgain("This node is not serving as a primary")
 
 // beginTransfer begins a transfer if the target supports it, and records that in b.
 func (s *migrator) beginTransfer(b *batch) error {
-	if s.copy || s.to.NoTransfers {
+	migrating := slices.ContainsFunc(b.keys, func(k batchKey) bool { return s.c.Node.View().Migrating(k.Slot) != nil })
+	if s.copy || s.to.NoTransfers && !migrating {
 		return nil
 	}
 	refusal, err := s.status([]byte("CAIRN.TRANSFER"), []byte("BEGIN"), []byte(s.targetTimeout()))
 	switch {
 	case err != nil:
 		return err
+	case migrating && (strings.HasPrefix(refusal, "NOPERM") || strings.HasPrefix(refusal, "ERR")):
+		s.recordRefusal(fmt.Sprintf("%s (%s must accept CAIRN.TRANSFER to get the keys of a MIGRATING slot)", refusal, s.addr))
+		return errRefused
 	case strings.HasPrefix(refusal, "NOPERM"):
 		s.to.Denied.Do(func() {
 			s.c.Node.Logger.Warn("the MIGRATE target denies CAIRN.TRANSFER to this user; keys may be deleted here before they are durable there", "target", s.addr)
@@ -119,15 +124,12 @@ func (s *migrator) beginTransfer(b *batch) error {
 // confirm waits until the keys that the target has stored are durable there. received is the result
 // of reading their replies. If it returns an error for a Cairn node, no key counts as acknowledged.
 func (s *migrator) confirm(b *batch, received error) error {
+	if !b.transfer {
+		return received
+	}
 	err := received
-	switch peer := s.c.Node.View().Migrating(b.keys[0].Slot); {
-	case s.copy || !b.transfer && peer == nil:
-		return err
-	case err != nil:
-	case b.transfer:
+	if err == nil {
 		err = s.checkStatus(s.receiveStatus())
-	case b.anyAcked():
-		err = s.confirmWithWaitAOF(peer)
 	}
 	if err != nil {
 		for i := range b.keys {
@@ -135,27 +137,4 @@ func (s *migrator) confirm(b *batch, received error) error {
 		}
 	}
 	return err
-}
-
-// confirmWithWaitAOF confirms a batch on a node of this cluster that does not accept transfers.
-func (s *migrator) confirmWithWaitAOF(peer *cluster.Node) error {
-	var replicas []string
-	for _, r := range s.c.Node.View().Replicas(peer.ID) {
-		replicas = append(replicas, r.Endpoint(r.Port == 0))
-	}
-	v, err := s.to.Do("WAITAOF", "1", strconv.Itoa(len(replicas)), s.targetTimeout())
-	switch {
-	case err != nil:
-		return &linkError{"reading to target instance", err}
-	case v.IsError() && (strings.HasPrefix(v.Text, "NOPERM") || strings.HasPrefix(v.Text, "ERR unknown command")):
-		return nil
-	case v.IsError():
-		return s.checkStatus(v.Text, nil)
-	case len(v.Elems) != 2 || v.Elems[0].Int() != 1:
-		return errors.New("the target did not sync the keys to disk in time")
-	case int(v.Elems[1].Int()) < len(replicas):
-		return fmt.Errorf("only %d of the target's replicas (%s) have synced the keys; start the others, or continue without them after "+
-			"\"cairn cluster remove\" or CLUSTER FORGET", v.Elems[1].Int(), strings.Join(replicas, ", "))
-	}
-	return nil
 }

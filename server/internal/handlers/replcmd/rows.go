@@ -29,7 +29,7 @@ var replicationCommands = []*command.Command{
 		Tips: []string{"request_policy:all_shards", "response_policy:agg_min"},
 		Args: []arg.Doc{arg.Integer("numlocal"), arg.Integer("numreplicas"), arg.Integer("timeout")}},
 	{Name: "cairn.sync", Arity: 10, Flags: command.Admin | command.NoScript | command.Unlocked | command.NoMulti, Run: syncReplica,
-		Group: "server", Since: "0.1.0", Complexity: "O(N) where N is the amount of data that the replica is missing", Summary: "Streams the log to a replica. Used internally between nodes."},
+		Group: "server", Since: "1.0.0", Complexity: "O(N) where N is the amount of data that the replica is missing", Summary: "Streams the log to a replica. Used internally between nodes."},
 }
 
 var replicaOfArgs = []arg.Doc{arg.OneOf("args",

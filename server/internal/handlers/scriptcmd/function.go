@@ -81,10 +81,6 @@ func encodeLibraries(set *script.Set) (text []byte) {
 // storeFunctions replaces the node's functions with set, or replies with an error. text is the
 // encoding of set.
 func storeFunctions(c *command.Ctx, set *script.Set, text []byte) bool {
-	if id := c.Node.Replication.ReplicaWithoutFunctions(); id != "" {
-		c.Out.Error("ERR a replica runs a release that does not support functions: upgrade it first (" + id + ")")
-		return false
-	}
 	if err := c.Node.AdmitFunctions(set.Bytes()); err != nil {
 		c.Out.Error(err.Error())
 		return false

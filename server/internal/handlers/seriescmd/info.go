@@ -34,7 +34,7 @@ func info(c *command.Ctx) {
 	if debug {
 		fields += 2
 	}
-	// An export needs the open buckets as of lastTimestamp. Earlier releases ignore the option.
+	// An export needs the open buckets as of lastTimestamp.
 	if len(c.Args) == 3 && c.ArgIs(2, "cairn.links") {
 		stored, err := s.PortableLinks()
 		if failed(c, err) {

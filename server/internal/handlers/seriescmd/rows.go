@@ -182,7 +182,7 @@ var rows = []*command.Command{
 	{
 		Name: "cairn.tslink", Arity: 3, Flags: command.Write | command.DenyOOM | command.Quick, Run: restoreLinks,
 		ImportsLinks: func([][]byte) bool { return true },
-		Group:        "timeseries", Since: "0.4.0", Complexity: "O(R) for R compaction rules",
+		Group:        "timeseries", Since: "1.0.0", Complexity: "O(R) for R compaction rules",
 		Categories: categories, Keys: writesKey,
 		Summary: "Internal: restores the compaction rules of a time series that is loaded in parts.",
 		Args:    []arg.Doc{keyArg, arg.String("links")},

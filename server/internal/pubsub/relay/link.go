@@ -144,7 +144,6 @@ func (l *link) write(conn net.Conn, ended <-chan struct{}) {
 func (l *link) read(conn net.Conn) {
 	in := bufio.NewReaderSize(conn, readSize)
 	var buf []byte
-	extended := false // the peer knows all frame types
 	for {
 		_ = conn.SetReadDeadline(time.Now().Add(streamTimeout))
 		kind, body, err := readFrame(in, buf)
@@ -157,11 +156,10 @@ func (l *link) read(conn net.Conn) {
 		case kind == frameAck && len(body) >= 8:
 			l.acks.ack(binary.BigEndian.Uint64(body))
 		case kind == frameProbe && len(body) >= 8:
-			extended = true
 			l.probed.Store(binary.BigEndian.Uint64(body))
 			wake.Notify(l.wake)
 		case kind == frameMessage || kind == frameStamped:
-			if p, ok := parseMessage(kind, body); ok && extended && kind == frameMessage {
+			if p, ok := parseMessage(kind, body); ok && kind == frameMessage {
 				l.r.o.Hub.DeliverUnnumbered(p)
 			} else if ok {
 				l.r.o.Hub.Deliver(p)

@@ -1,7 +1,6 @@
 package relay
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"io"
@@ -161,21 +160,6 @@ func TestHungPublisherDelaysOnce(t *testing.T) {
 		}
 		if waited != ackTimeout {
 			t.Errorf("waited %v, want %v", waited, ackTimeout)
-		}
-	})
-}
-
-func TestOlderSubscriberGetsNoStampsAndIsNotAwaited(t *testing.T) {
-	t.Parallel()
-	bubble.Test(t, func(t *testing.T) {
-		hub, r := node(t, nil)
-		subscribe(r, true, pubsub.Channel, "news")
-		p := subscribingPeer(t, r)
-		p.exchange(appendInterest(nil, 1, []change{{true, topic{pubsub.Channel, "news"}}}))
-		hub.Publish(pubsub.Channel, news, []byte("x"))
-		waited := await(r.Sync(Publications))
-		if got, _ := p.exchange(nil); waited != 0 || !bytes.HasPrefix(got, rawFrame('m', "\x00\x00\x00\x00\x04newsx")) {
-			t.Errorf("waited %v, and sent %q", waited, got)
 		}
 	})
 }

@@ -41,7 +41,7 @@ type reader struct {
 	patterns map[string]struct{}
 	counts   counts
 
-	extended atomic.Bool   // the peer knows all frame types
+	opened   bool          // probe 0 has been sent; only Relay.read uses this
 	unprobed atomic.Bool   // a message has been posted since the last probe
 	probeMu  sync.Mutex    // orders probes
 	probes   atomic.Uint64 // sequence number of the last probe
@@ -60,18 +60,15 @@ func (r *Relay) forward(p pubsub.Publication) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	h := hash(p.Kind, p.Channel)
-	var plain, stamped, proxiedOnly *pubsub.Message
+	var stamped, proxiedOnly *pubsub.Message
 	post := func(peer *reader) {
 		variant, text := p, &stamped
 		proxiedEvent := p.Event && p.Stamp.Seq != 0 && peer.counts.proxied(h, p.Channel)
-		switch {
-		case p.ShardOnly && !r.o.IsReplica(peer.id):
+		if p.ShardOnly && !r.o.IsReplica(peer.id) {
 			if !proxiedEvent {
 				return
 			}
 			variant.ProxiedOnly, text = true, &proxiedOnly
-		case !peer.extended.Load():
-			variant.Stamp, text = pubsub.Stamp{}, &plain
 		}
 		if *text == nil {
 			*text = pubsub.NewMessage(messageFrame(variant), nil)
@@ -218,7 +215,8 @@ func (r *Relay) handle(peer *reader, kind byte, body []byte) error {
 	case kind == frameCount:
 		return r.readers.applyCount(peer, body)
 	case kind == frameReceipt && len(body) >= 8:
-		if !peer.extended.Swap(true) {
+		if !peer.opened {
+			peer.opened = true
 			peer.postSeq(frameProbe, 0)
 		}
 		peer.receipts.ack(binary.BigEndian.Uint64(body))
@@ -278,10 +276,6 @@ func (r *reader) write(ended <-chan struct{}) {
 				_ = r.conn.Close()
 				return
 			}
-		}
-		// An older peer sends no receipts, so its messages count as received once they are written.
-		if probes := r.probes.Load(); !r.extended.Load() && !r.box.Pending() {
-			r.receipts.ack(probes)
 		}
 		if r.box.Overflowed() {
 			_ = r.conn.Close()

@@ -24,8 +24,8 @@
 //	change: '+' or '-', kind(1), then hash(8) of a channel, or length(4) pattern
 //
 // Channels are announced by hash. A collision only forwards a message that has no subscriber. A
-// node ignores frames of unknown types, and any bytes after the fields that it knows. Older nodes
-// know only 'w', 'k' and 'm'. The others identify themselves with receipt 0 and probe 0.
+// node ignores frames of unknown types, and any bytes after the fields that it knows. A stream
+// starts with receipt 0 and probe 0, without which release 1.0.0-rc.1 uses only 'w', 'k' and 'm'.
 package relay
 
 import (

@@ -126,7 +126,7 @@ func (t liveTarget) awaitClocks(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		// The backup dates writes by its storage's clock. Earlier releases do not report the skew.
+		// The backup dates writes by its storage's clock.
 		skew, _ := strconv.Atoi(info["backup_clock_skew_ms"])
 		if lead = max(lead, ahead+time.Duration(max(skew, 0))*time.Millisecond); lead > maxClockLead {
 			return fmt.Errorf("its clock or its backup storage's is %v ahead of this machine's, so its latest writes would be lost: synchronize the clocks", lead.Round(time.Second))

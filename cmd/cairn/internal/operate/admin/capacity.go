@@ -49,7 +49,6 @@ func (a *Client) Capacity(ctx context.Context, addr string) (Capacity, error) {
 	return parseCapacity(addr, info.Text), nil
 }
 
-// parseCapacity treats the limits that an older release does not report as absent.
 func parseCapacity(addr, info string) Capacity {
 	n := NodeState{fields: map[string]string{}}
 	n.add(info)
@@ -63,9 +62,7 @@ func parseCapacity(addr, info string) Capacity {
 	if d := n.Disk(); d != nil {
 		c.used.disk = d.Data + max(d.Log-retained, 0) // recent writes are only in the log
 	}
-	if c.used.data = n.number("maxdisk_used"); c.used.data < 0 {
-		c.used.data = c.used.disk
-	}
+	c.used.data = size("maxdisk_used")
 	c.used.disk = min(c.used.disk, c.used.data) // the rest is garbage
 	var keys, expires int64
 	for line := range strings.Lines(info) {

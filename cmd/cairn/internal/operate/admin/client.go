@@ -313,7 +313,7 @@ func (answer *NodeState) votes(newest *NodeState) bool {
 		return false
 	}
 	if answer.number("cluster_group_last") == 0 {
-		return false // older releases report a voter that has lost its log as a follower
+		return false // it has lost its log
 	}
 	switch answer.fields["cluster_group_state"] {
 	case "leader", "follower", "candidate":

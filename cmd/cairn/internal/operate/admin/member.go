@@ -24,7 +24,7 @@ func (answer *NodeState) Member() cluster.Member {
 		m.Priority = count("slave_priority")
 	}
 	m.NoFailover = self.is("nofailover") || m.Priority == 0
-	if m.Unlinked && answer.logEpoch() < 0 { // a standalone node, or an older release
+	if m.Unlinked && answer.logEpoch() < 0 { // a standalone node
 		m.NoData = answer.keys == 0 && (f["master_repl_offset"] == "0" || f["master_sync_in_progress"] == "1")
 	}
 	return m

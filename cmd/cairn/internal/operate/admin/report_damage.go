@@ -19,12 +19,7 @@ type damageReport struct {
 }
 
 // hasDamagedKeys reports whether some of the node's keys may be unreadable.
-func (answer *NodeState) hasDamagedKeys() bool {
-	if answer.selfHeals() {
-		return answer.fields["engine_damaged_slots"] != ""
-	}
-	return answer.ReportsCorruption()
-}
+func (answer *NodeState) hasDamagedKeys() bool { return answer.fields["engine_damaged_slots"] != "" }
 
 // isCurrent reports whether the node responds, and is a primary or connected to one.
 func isCurrent(n nodeReport) bool { return n.Health == "ok" || n.Health == "refuses writes" }
@@ -33,8 +28,8 @@ func (a *assessment) hasAllKeys(n nodeReport) bool {
 	return isCurrent(n) && !a.byID[n.ID].hasDamagedKeys()
 }
 
-// damagedAmong returns those of slots in which a damaged node may have unreadable keys. Earlier
-// releases do not locate their damage.
+// damagedAmong returns those of slots in which a damaged node may have unreadable keys. Without
+// details, that is all of them.
 func (n nodeReport) damagedAmong(slots *slotmap.Set) *slotmap.Set {
 	if n.Details == nil {
 		return slots

@@ -31,10 +31,9 @@ master_link_status:up
 	for _, c := range []struct{ primary, replica, health, text string }{
 		{ok + "\nengine_corruptions:1", ok, Healthy, Healthy}, // the file is gone
 		{table, ok, Degraded, "cairn cluster failover h:2"},
-		{"engine_corruptions:1", ok, Degraded, "h:1: corrupt files (see its log)"},
-		{table, "master_link_status:down", Degraded, "First try to reconnect h:2"},
+		{damaged + "manual", "master_link_status:down", Degraded, "First try to reconnect h:2"},
 		{ok, table, Degraded, "cairn cluster replace h:1 h:2 NEW:PORT"},
-		{table, table, Degraded, "Keep its data"},
+		{damaged + "manual", damaged + "manual", Degraded, "Keep its data"},
 		{files + "log/0.log", ok, Degraded, "drops the segment"},
 		{ok, files + "search/000007.sst", Degraded, "delete search/"},
 		{"engine_health:unwritable", ok, Degraded, "h:1: its store is unwritable"},

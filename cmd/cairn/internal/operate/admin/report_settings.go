@@ -34,8 +34,8 @@ var sharedSettings = []sharedSetting{
 	{directive: "tls-replication", benign: true},
 }
 
-// settings returns the values of the shared directives. Older releases report only
-// cluster-databases and cluster-allow-cross-slot.
+// settings returns the values of the shared directives. A node omits three of them at their
+// defaults.
 func (answer *NodeState) settings() map[string]string {
 	values := map[string]string{
 		"cluster-databases":        cmp.Or(answer.fields["cluster_databases"], "1"),

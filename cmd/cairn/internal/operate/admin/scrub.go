@@ -74,7 +74,7 @@ func (s *Scrub) Run(ctx context.Context) (*ScrubResult, error) {
 func (s *Scrub) Stop(ctx context.Context) (stopped []string, err error) {
 	passes, err := s.discover(ctx)
 	eachPass(passes, func(p *scrubPass) {
-		if n := &p.last; n.Err == nil && (n.selfHeals() || n.fields["run_id"] == "") {
+		if n := &p.last; n.Err == nil {
 			_, n.Err = s.Client.Call(ctx, p.Address, scrubCommand, "STOP")
 		}
 	})
@@ -82,7 +82,7 @@ func (s *Scrub) Stop(ctx context.Context) (stopped []string, err error) {
 	for _, p := range passes {
 		if n := &p.last; n.Err != nil {
 			err = errors.Join(err, fmt.Errorf("failed to stop the scrub on %s: %w", p.Address, n.Err))
-		} else if n.selfHeals() && n.fields["scrub_state"] != scrubIdle {
+		} else if n.reportsStorage() && n.fields["scrub_state"] != scrubIdle {
 			stopped = append(stopped, p.Address)
 		}
 	}
@@ -156,8 +156,6 @@ func (s *Scrub) start(ctx context.Context, p *scrubPass) {
 		p.abandon("it is unreachable: %v", n.Err)
 	case n.fields["run_id"] == "":
 		p.abandon("this user may not run INFO")
-	case !n.selfHeals():
-		p.abandon("its release cannot scrub: upgrade it")
 	case len(n.scrub.Elems) == 0:
 		p.abandon("CAIRN.SCRUB STATUS failed: %s", cmp.Or(n.scrub.Text, "no answer"))
 	default:

@@ -46,15 +46,6 @@ func TestScrubOutcome(t *testing.T) {
 	}
 }
 
-func TestScrubOfEarlierRelease(t *testing.T) {
-	t.Parallel()
-	p := &scrubPass{first: scrubbedReplica(t, "scrub_state:", "")}
-	new(Scrub).start(t.Context(), p)
-	if n := p.outcome(); n.Result != ScrubIncomplete || !strings.Contains(n.Incomplete, "upgrade") {
-		t.Errorf("got %+v", n)
-	}
-}
-
 func TestRestoreRemedy(t *testing.T) {
 	t.Parallel()
 	n := NodeState{Addr: "h:1", access: wire.Access{User: "ada", Password: "secret"}}

@@ -84,21 +84,16 @@ func (r RepairRecord) String() string {
 	return fmt.Sprintf("%s took %v", text, time.Duration(r.DurationMS)*time.Millisecond)
 }
 
-// storageProblem returns the node's engine_health, or "" if it is "ok". Earlier releases report
-// only the number of corrupt files.
+// storageProblem returns the node's engine_health, or "" if it is "ok".
 func (answer *NodeState) storageProblem() string {
-	switch health := answer.fields["engine_health"]; {
-	case health == "" && answer.number("engine_corruptions") > 0:
-		return corrupt
-	case health == "ok":
-		return ""
-	default:
+	if health := answer.fields["engine_health"]; health != "ok" {
 		return health
 	}
+	return ""
 }
 
-// selfHeals reports whether the node is of a release that scrubs and repairs its store.
-func (answer *NodeState) selfHeals() bool { return answer.fields["scrub_state"] != "" }
+// reportsStorage is false if the node has not responded, or if this user may not run INFO.
+func (answer *NodeState) reportsStorage() bool { return answer.fields["scrub_state"] != "" }
 
 // Repairing reports whether the node is handing over or fetching a new copy of its store.
 func (answer *NodeState) Repairing() bool {
@@ -111,18 +106,15 @@ func (answer *NodeState) Differs() bool { return answer.number("scrub_different_
 
 // CorruptionAdvice tells an operator how to proceed if the node's corruption blocks a command.
 func (answer *NodeState) CorruptionAdvice() string {
-	switch {
-	case answer.Repairing():
+	if answer.Repairing() {
 		return "wait until its repair has finished (see cairn cluster status)"
-	case answer.selfHeals():
-		return "it must be repaired or replaced first (see cairn cluster status)"
 	}
-	return "first replace it with cairn cluster replace"
+	return "it must be repaired or replaced first (see cairn cluster status)"
 }
 
-// storage returns nil for a node of an earlier release.
+// storage returns nil unless reportsStorage is true.
 func (answer *NodeState) storage() *storageReport {
-	if !answer.selfHeals() {
+	if !answer.reportsStorage() {
 		return nil
 	}
 	f := answer.fields
@@ -174,7 +166,7 @@ func (a *Client) queryStorage(ctx context.Context, answers []NodeState) {
 	var wg sync.WaitGroup
 	for i := range answers {
 		n := &answers[i]
-		if n.Err != nil || !n.selfHeals() && n.storageProblem() == "" {
+		if n.Err != nil || !n.reportsStorage() {
 			continue
 		}
 		n.access = a.Access
@@ -183,9 +175,7 @@ func (a *Client) queryStorage(ctx context.Context, answers []NodeState) {
 			if err != nil {
 				return
 			}
-			if n.selfHeals() {
-				n.scrub, err = conn.DoOptional(scrubCommand, "STATUS")
-			}
+			n.scrub, err = conn.DoOptional(scrubCommand, "STATUS")
 			if err == nil && n.storageProblem() != "" {
 				n.backupConfig, err = conn.DoOptional("CONFIG", "GET", "backup-url", "backup-recipients", "dir")
 			}

@@ -60,7 +60,6 @@ func (r *Restart) Plan(ctx context.Context) (*RestartPlan, error) {
 			return nil, fmt.Errorf("%s is unreachable, so stopping another node is not safe: start it, or replace or remove it (see cairn cluster status)", n)
 		case !n.live():
 		case !v.standalone && n.corrupt() && (n.Primary != "" || len(v.liveReplicas(n)) > 0):
-			// Earlier releases forget their corruption when they restart.
 			return nil, fmt.Errorf("%s reports corruption, and could be promoted after its restart: %s", n, n.state.CorruptionAdvice())
 		case n.Primary != "" && n.state.Differs() && !n.state.Repairing():
 			return nil, fmt.Errorf("%s differs from its primary, and could be promoted during the restart: first choose the copy to keep (see cairn cluster status)", n)

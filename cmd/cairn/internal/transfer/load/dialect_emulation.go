@@ -11,7 +11,7 @@ import (
 )
 
 // emulation replaces commands with scripts, for a node that cannot select the source's dialect:
-// Redis, Valkey or an earlier release of Cairn. If scripts are denied, those commands fail.
+// Redis or Valkey. If scripts are denied, those commands fail.
 type emulation struct {
 	source, target Dialect
 	cairn          bool // the target may be Cairn

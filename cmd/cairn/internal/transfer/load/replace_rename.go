@@ -12,7 +12,7 @@ import (
 	"github.com/cairndb/cairn/server/wire"
 )
 
-// On Redis, Valkey and earlier releases of Cairn, the loader manages the staging key itself, and
+// On Redis and Valkey, the loader manages the staging key itself, and
 // needs neither transactions nor scripts. Each step starts only if the one before it has succeeded:
 //
 //  1. Build the value in the staging key, which gets a TTL after its first command.
