@@ -9,7 +9,8 @@ import (
 )
 
 // Stream kinds for Raft group traffic, requests within a shard, slot migration, pub/sub messages,
-// ACL users, search, SETSLOT marks, key-by-key migration, storage reports and log reports.
+// ACL users, search, SETSLOT marks, key-by-key migration, storage reports, log reports and
+// cluster-wide directives.
 const (
 	kindGroup = gossip.FirstKind + iota
 	kindShard
@@ -21,6 +22,7 @@ const (
 	kindKeys
 	kindStorage
 	kindLogs
+	kindSettings
 )
 
 // BusPort returns the port of the cluster bus.

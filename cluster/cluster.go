@@ -44,6 +44,8 @@ type Cluster struct {
 	keyCalls   *peers.Calls
 	keyHandler atomic.Pointer[func(slotmap.NodeID, []byte) ([]byte, error)]
 
+	catchUpSettings atomic.Pointer[func(context.Context)] // see HandleSettings
+
 	wakeup chan struct{} // wakes run
 	// resetMu keeps Reset from reopening the Raft group during or after Close.
 	resetMu wake.Mutex
@@ -134,7 +136,7 @@ func (c *Cluster) assemble(formerAddr string) {
 
 	c.group.learned = c.pending.finishArrived
 	c.group.options = epoch.Options{
-		Dir: o.GroupDir, Offer: c.role.Offer, OnLease: c.role.Wake, Survey: c.peers.Survey,
+		Dir: o.GroupDir, Offer: c.role.Offer, OnLease: c.role.Wake, Survey: c.survey,
 		Clock: o.Clock, FS: o.FS, OpenStore: o.OpenRaftStore, Logger: c.log,
 	}
 }

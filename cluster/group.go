@@ -45,6 +45,7 @@ type groupClient struct {
 	// loggedExclusion is guarded by the table's lock.
 	loggedExclusion topology.Exclusion
 
+	established atomic.Bool // see Membership
 	// proposing is set while one of this node's background proposals is in flight.
 	proposing atomic.Bool
 	// formationGate blocks changes to claims while the Raft group is forming.
@@ -83,6 +84,7 @@ func (c *groupClient) open() error {
 		return fmt.Errorf("open the Raft group: %w", err)
 	}
 	c.lease.SwapGroup(g)
+	c.established.Store(g.Table().Formed())
 	c.learn(g.Table()) // apply the known table before the node serves
 	c.updateExclusion(c.table.Lock(), g)
 	c.table.Unlock()
@@ -127,6 +129,9 @@ func (c *groupClient) learn(grants *epoch.Table) {
 	}
 	if !t.HasLearned() {
 		c.lease.StartGrace()
+		if own := t.Own(); len(own.Slots) > 0 && !own.Lost {
+			c.established.Store(true)
+		}
 	}
 	quarantined := t.Quarantined()
 	if unmarked := c.table.Learn(grants); unmarked {

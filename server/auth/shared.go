@@ -10,7 +10,6 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/cairndb/cairn/engine/fsutil"
-	"github.com/cairndb/cairn/engine/wake"
 	"github.com/cairndb/cairn/server/acl"
 	"github.com/cairndb/cairn/server/config"
 )
@@ -56,14 +55,14 @@ func (s *Store) sharedPath() string { return s.o.FS.PathJoin(s.o.Config.Dir(), s
 // Run synchronizes cluster-wide users with the other nodes until ctx is canceled.
 func (s *Store) Run(ctx context.Context) {
 	if s.peers != nil {
-		s.peers.run(ctx)
+		s.peers.Run(ctx)
 	}
 }
 
 // MembershipChanged makes Run check for nodes that have joined or reconnected.
 func (s *Store) MembershipChanged() {
 	if s.peers != nil {
-		wake.Notify(s.peers.wake)
+		s.peers.MembershipChanged()
 	}
 }
 
@@ -83,7 +82,7 @@ func (s *Store) Share(ctx context.Context, by uint64, draft func() ([]*acl.Share
 	if err != nil {
 		return nil, err
 	}
-	s.peers.push(ctx)
+	s.peers.Push(ctx)
 	return changes, nil
 }
 
@@ -102,7 +101,7 @@ func (s *Store) saveDraft(by uint64, draft func() ([]*acl.Shared, error)) ([]acl
 
 // mergeRemote applies the users received from another node. They take effect even if they
 // cannot be saved, because a user may have lost permissions.
-func (s *Store) mergeRemote(text string) {
+func (s *Store) mergeRemote(text string) (changed bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	updates, err := s.o.Users.ParseShared(text)
@@ -111,13 +110,13 @@ func (s *Store) mergeRemote(text string) {
 	}
 	before := s.o.Users.SharedText(false)
 	if s.o.Users.SharedText(false, updates...) == before {
-		return
+		return false
 	}
 	if err := s.saveShared(updates...); err != nil {
 		s.o.Logger.Error("failed to save cluster-wide users", "err", err)
 	}
 	s.enforce(updates, 0)
-	s.peers.spread()
+	return true
 }
 
 func (s *Store) enforce(updates []*acl.Shared, by uint64) []acl.Change {

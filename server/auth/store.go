@@ -17,6 +17,7 @@ import (
 	"github.com/cairndb/cairn/cluster"
 	"github.com/cairndb/cairn/server/acl"
 	"github.com/cairndb/cairn/server/config"
+	"github.com/cairndb/cairn/server/internal/spread"
 )
 
 // Options configure a Store.
@@ -36,8 +37,8 @@ type Options struct {
 // Store keeps the users consistent with the configuration, the ACL file and the other nodes.
 type Store struct {
 	o     Options
-	mu    sync.Mutex // serializes changes of cluster-wide users, including their disk writes
-	peers *syncer    // nil unless the node is in a cluster with a protected bus
+	mu    sync.Mutex     // serializes changes of cluster-wide users, including their disk writes
+	peers *spread.Syncer // nil unless the node is in a cluster with a protected bus
 	// fromFile is set if the last value of requirepass came from its file. Config serializes access.
 	fromFile bool
 }
@@ -58,8 +59,11 @@ func NewStore(o Options) *Store {
 		o.Logger.Warn("requirepass has no effect: the default user is defined cluster-wide; change the password with cairn cluster acl")
 	}
 	if o.Cluster.Protected() {
-		s.peers = newSyncer(o, s.mergeRemote)
-		o.Cluster.HandleUsers(s.peers.serve)
+		s.peers = spread.New(spread.Options{
+			Subject: "users", Cluster: o.Cluster, Dial: o.Cluster.DialUsers, MaxText: maxShared,
+			Text: func() string { return o.Users.SharedText(false) }, Merge: s.mergeRemote, Logger: o.Logger,
+		})
+		o.Cluster.HandleUsers(s.peers.Serve)
 	}
 	return s
 }

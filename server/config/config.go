@@ -120,7 +120,14 @@ func (c *Config) SetFromClient(pairs [][2]string, local bool) error {
 	if err != nil {
 		return err
 	}
-	return c.apply(changes)
+	if err := c.apply(changes); err != nil {
+		return err
+	}
+	if err := c.record(c.proposals(changes)); err != nil {
+		c.revert(changes)
+		return setError(changes[0].name, fmt.Errorf("failed to save the cluster-wide directives: %w", err))
+	}
+	return nil
 }
 
 // apply makes all of the changes, or none if a watcher fails.

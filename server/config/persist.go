@@ -75,6 +75,8 @@ func (c *Config) Persist(pairs [][2]string, local, dryRun bool) ([]Persisted, er
 			return nil, fmt.Errorf("failed to save the configuration: %w", err)
 		}
 		c.notePending(values)
+		// If the entries cannot be saved, the next start takes the edit of the file as a command.
+		_ = c.adopt(c.proposals(hot))
 	}
 	for i := range effects {
 		effects[i].File = path
@@ -102,7 +104,7 @@ func (c *Config) atNextStart(values map[*Directive]*value) *Config {
 func (c *Config) effect(ch change) Persisted {
 	p := Persisted{Name: ch.d.Name, Previous: c.value(ch.d).text, Value: ch.v.text, Ignored: ch.d.Flags&Ignored != 0}
 	p.Restart = ch.d.Flags&Hot == 0 && !p.Ignored && p.Value != p.Previous
-	if o, ok := c.overrides[ch.d]; ok && o.text != p.Value {
+	if o, ok := c.overrides[ch.d]; ok && o.text != p.Value && !c.state.restores(ch.d) {
 		p.OverriddenBy = o.source
 	}
 	return p

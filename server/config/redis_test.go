@@ -50,9 +50,15 @@ func isLater(name string) bool {
 	return slices.Contains(later, name) || byName[name].Topic == topicTypes || byName[name].Topic == topicSearch
 }
 
+// startRedis starts Redis with the one default that Cairn has changed.
+func startRedis(t *testing.T) *testnode.Node {
+	t.Helper()
+	return testnode.StartRedis(t, "--appendfsync", "always")
+}
+
 func TestNamesAndDefaultsMatchRedis(t *testing.T) {
 	testnode.Parallel(t)
-	theirs := configOf(t, testnode.StartRedis(t))
+	theirs := configOf(t, startRedis(t))
 	c := Default()
 	ours := map[string]string{}
 	for _, p := range c.Get([]string{"*"}) {
@@ -76,7 +82,7 @@ func TestNamesAndDefaultsMatchRedis(t *testing.T) {
 // the resulting values.
 func TestSetMatchesRedis(t *testing.T) {
 	testnode.Parallel(t)
-	conn, err := testnode.StartRedis(t).Dial()
+	conn, err := startRedis(t).Dial()
 	if err != nil {
 		t.Fatal(err)
 	}

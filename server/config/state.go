@@ -57,7 +57,10 @@ func (s *state) restores(d *Directive) bool {
 
 // inState reports whether StateFile may hold a directive, in the node's current mode.
 func (c *Config) inState(d *Directive) bool {
-	return d == replicaOfDirective && !c.ClusterEnabled()
+	if c.ClusterEnabled() {
+		return d.clusterWide()
+	}
+	return d == replicaOfDirective
 }
 
 // given returns the values of the directives that the sources set.
@@ -104,6 +107,9 @@ func (c *Config) LoadState(fs vfs.FS) (overridden []Change, err error) {
 		return nil, fmt.Errorf("%s: %w (without this file, the node starts with the values in its configuration)", path, err)
 	}
 	maps.DeleteFunc(s.entries, func(d *Directive, _ entry) bool { return !c.inState(d) })
+	if !c.ClusterEnabled() {
+		s.cluster = ""
+	}
 	for _, d := range all {
 		e, ok := s.entries[d]
 		if !ok {
@@ -119,7 +125,7 @@ func (c *Config) LoadState(fs vfs.FS) (overridden []Change, err error) {
 		if err != nil {
 			return nil, fmt.Errorf("%s: %s: %w", path, d.Name, err)
 		}
-		if was := c.values[index[d]].Swap(v); was.text != v.text {
+		if was := c.values[index[d]].Swap(v); !was.same(v) {
 			overridden = append(overridden, Change{d.Name, was.text, v.text})
 		}
 		e.given, e.isGiven = given, isGiven
@@ -164,12 +170,20 @@ func (s *state) nextVersion() uint64 {
 // record saves entries. If that fails, the previous ones stay.
 func (c *Config) record(entries map[*Directive]entry) error {
 	before := maps.Clone(c.state.entries)
-	maps.Copy(c.state.entries, entries)
-	err := c.supersedeSources(slices.Collect(maps.Keys(entries))...)
+	err := c.adopt(entries)
 	if err != nil {
 		c.state.entries = before
 	}
 	return err
+}
+
+// adopt installs entries, and tries to save them.
+func (c *Config) adopt(entries map[*Directive]entry) error {
+	if len(entries) == 0 {
+		return nil
+	}
+	maps.Copy(c.state.entries, entries)
+	return c.supersedeSources(slices.Collect(maps.Keys(entries))...)
 }
 
 // supersedeSources saves the state, such that the entries of the given directives override what the
@@ -191,24 +205,14 @@ func (c *Config) supersedeSources(directives ...*Directive) error {
 
 func (c *Config) saveState() error {
 	s := &c.state
-	var b strings.Builder
-	if s.cluster != "" {
-		fmt.Fprintln(&b, "cluster", s.cluster)
-	}
-	for _, d := range all {
-		if e, ok := s.entries[d]; ok && e.isGiven {
-			fmt.Fprintln(&b, d.Name, e.version, quote(e.value), quote(e.given))
-		} else if ok {
-			fmt.Fprintln(&b, d.Name, e.version, quote(e.value))
-		}
-	}
-	if s.fs == nil || b.String() == s.text {
+	text := s.format(true)
+	if s.fs == nil || text == s.text {
 		return nil
 	}
-	if err := fsutil.ReplaceFile(s.fs, s.fs.PathJoin(c.Dir(), StateFile), []byte(stateHeader+b.String())); err != nil {
+	if err := fsutil.ReplaceFile(s.fs, s.fs.PathJoin(c.Dir(), StateFile), []byte(stateHeader+text)); err != nil {
 		return err
 	}
-	s.text = b.String()
+	s.text = text
 	return nil
 }
 

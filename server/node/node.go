@@ -34,6 +34,7 @@ import (
 	"github.com/cairndb/cairn/server/internal/rollback"
 	"github.com/cairndb/cairn/server/internal/script"
 	"github.com/cairndb/cairn/server/internal/searchnet"
+	"github.com/cairndb/cairn/server/internal/settings"
 	"github.com/cairndb/cairn/server/internal/stats"
 	"github.com/cairndb/cairn/server/resp"
 )
@@ -55,6 +56,8 @@ type Node struct {
 	Users *acl.Users
 	// UserStore saves the users, and shares them with other nodes.
 	UserStore *auth.Store
+	// Settings shares the cluster-wide directives with other nodes. It is nil until ShareSettings.
+	Settings *settings.Manager
 	// Audit records user actions. It is nil unless audit-file is set.
 	Audit *audit.Log
 	// Hub holds the pub/sub subscriptions.
@@ -246,6 +249,21 @@ func New(o Options) *Node {
 	}
 	n.Search.Start()
 	return n
+}
+
+// ShareSettings starts to synchronize the cluster-wide directives. Call it before clients are served,
+// and once all watchers of the configuration are registered. It does nothing on a standalone node.
+func (n *Node) ShareSettings() {
+	if n.Cluster == nil {
+		return
+	}
+	pinned := func(fn func()) {
+		n.PinStore()
+		defer n.UnpinStore()
+		fn()
+	}
+	n.Settings = settings.Start(n.ctx, settings.Options{Config: n.Config, Cluster: n.Cluster, Pinned: pinned, Logger: n.Logger})
+	n.Go(func() { n.Settings.Run(n.ctx) })
 }
 
 // Context returns a context that is canceled when commands must stop waiting; see Cancel.

@@ -129,6 +129,8 @@ var ranks = map[string]int{
 	"server/internal/heal":                85,
 	"server/internal/keymigrate":          85,
 	"server/internal/rollback":            85,
+	"server/internal/spread":              84,
+	"server/internal/settings":            85,
 	"server/auth":                         85,
 	"server/internal/searchnet":           86,
 	"server/node":                         90,

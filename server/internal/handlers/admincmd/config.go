@@ -1,6 +1,7 @@
 package admincmd
 
 import (
+	"context"
 	"fmt"
 
 	"github.com/cairndb/cairn/server/command"
@@ -61,11 +62,34 @@ func configSet(c *command.Ctx) {
 		c.Out.Error("ERR syntax error")
 		return
 	}
-	if err := c.Node.Config.SetFromClient(pairsOf(args), c.IsLocal()); err != nil {
-		c.Out.Error(fmt.Sprintf("ERR %v", err))
-		return
+	conf, pairs, local := c.Node.Config, pairsOf(args), c.IsLocal()
+	changeConfig(c, pairs, func() error { return conf.SetFromClient(pairs, local) }, func(c *command.Ctx) { c.Out.OK() })
+}
+
+// changeConfig calls set, and then reply unless that has failed. If pairs include a cluster-wide
+// directive, the request waits for the other nodes.
+func changeConfig(c *command.Ctx, pairs [][2]string, set func() error, reply func(*command.Ctx)) {
+	var err error
+	n := c.Node
+	answer := func(c *command.Ctx) {
+		if err != nil {
+			c.Out.Error(fmt.Sprintf("ERR %v", err))
+			return
+		}
+		reply(c)
 	}
-	c.Out.OK()
+	// A client's disconnect does not cancel the change, like that of any other directive.
+	change := func() { err = n.Settings.Change(n.Context(), set) }
+	switch {
+	case !n.Settings.Covers(pairs):
+		err = set()
+		answer(c)
+	case c.InExec():
+		n.WithoutStore(change)
+		answer(c)
+	default:
+		c.Await(func(context.Context) { change() }, answer)
+	}
 }
 
 // pairsOf groups an even number of arguments into names and values.

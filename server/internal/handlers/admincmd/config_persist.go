@@ -1,11 +1,11 @@
 package admincmd
 
 import (
-	"fmt"
 	"strings"
 
 	"github.com/cairndb/cairn/server/command"
 	"github.com/cairndb/cairn/server/command/arg"
+	"github.com/cairndb/cairn/server/config"
 )
 
 var configPersistRow = configRow("config|persist", -4, "1.0.0", configPersist,
@@ -46,11 +46,18 @@ func configPersist(c *command.Ctx) {
 			return
 		}
 	}
-	effects, err := c.Node.Config.Persist(pairs, c.IsLocal(), dryRun)
-	if err != nil {
-		c.Out.Error(fmt.Sprintf("ERR %v", err))
-		return
+	var effects []config.Persisted
+	conf, local, changed := c.Node.Config, c.IsLocal(), pairs
+	if dryRun {
+		changed = nil
 	}
+	changeConfig(c, changed, func() (err error) {
+		effects, err = conf.Persist(pairs, local, dryRun)
+		return err
+	}, func(c *command.Ctx) { writePersisted(c, effects) })
+}
+
+func writePersisted(c *command.Ctx, effects []config.Persisted) {
 	yesNo := map[bool]string{true: "yes", false: "no"}
 	c.Out.Array(len(effects))
 	for _, e := range effects {

@@ -32,11 +32,10 @@ func directiveInfo(n *node.Node, field func(name string, value any)) {
 
 // sharedDirectives should have the same value on all nodes, which cairn cluster status checks. None
 // of them holds a secret or free text.
-var sharedDirectives = []string{
-	"appendfsync", "cluster-allow-reads-when-down", "cluster-node-timeout", "cluster-preferred-endpoint-type",
-	"cluster-require-full-coverage", "min-replicas-to-write", "notify-keyspace-events", "replication-acks",
-	"replication-acks-timeout", "tls-replication",
-}
+var sharedDirectives = append(config.ClusterWideNames(),
+	"cluster-allow-reads-when-down", "cluster-preferred-endpoint-type", "cluster-require-full-coverage",
+	"notify-keyspace-events", "tls-replication",
+)
 
 // GroupInfo reports the state of the Raft group for CLUSTER INFO and INFO cluster. It reports
 // nothing until the electors (the nodes that form the group) have chosen the group. Before then,

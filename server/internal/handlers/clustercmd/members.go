@@ -125,6 +125,9 @@ func finishReset(n *node.Node, replica bool, err error) error {
 	if err == nil {
 		err = n.UserStore.Unshare()
 	}
+	if err == nil && n.Settings != nil {
+		err = n.Settings.Leave()
+	}
 	if err == nil && replica {
 		err = n.Empty()
 	}

@@ -147,6 +147,7 @@ func (d *Daemon) startBackground() error {
 	n := d.srv.Node()
 	d.saveState()
 	followSettings(d.conf, func() *engine.Store { return n.Store })
+	n.ShareSettings()
 	d.repeat(usageInterval, d.deriveDefaults)
 	d.followSecrets()
 	d.guardDir()

@@ -22,15 +22,20 @@ var sharedSettings = []sharedSetting{
 	{directive: "cluster-databases"},
 	{directive: "cluster-allow-cross-slot"},
 	{directive: "replication-acks", risk: "a failover or slot migration changes whether acknowledged writes can be lost"},
-	{directive: "cluster-node-timeout", risk: "leases exclude a second primary only if it is equal on all nodes"},
+	{directive: "cluster-node-timeout", risk: "the nodes detect failures and fail over at different speeds"},
 	{directive: "cluster-require-full-coverage", risk: "nodes disagree on whether the cluster is down"},
 	{directive: "min-replicas-to-write", risk: "a failover changes when writes are rejected"},
 	{directive: "redis-version", risk: "a failover or slot migration changes how commands behave"},
-	{directive: "appendfsync", benign: true},
+	{directive: "backup-keep", risk: "the node that prunes the backup decides how much is kept"},
+	{directive: "cluster-replica-validity-factor"},
+	{directive: "min-replicas-max-lag"},
+	{directive: "replication-acks-timeout"},
+	{directive: "rollback-max-age"},
+	{directive: "rollback-max-size"},
+	{directive: "appendfsync", risk: "a failover changes whether a power failure loses acknowledged writes"},
 	{directive: "cluster-allow-reads-when-down", benign: true},
 	{directive: "cluster-preferred-endpoint-type", benign: true},
 	{directive: "notify-keyspace-events", benign: true},
-	{directive: "replication-acks-timeout", benign: true},
 	{directive: "tls-replication", benign: true},
 }
 
@@ -77,6 +82,11 @@ func (a *assessment) checkSettings() {
 			nodes[name][value] = append(nodes[name][value], n.Addr)
 		}
 	}
+	// 1.0.0-rc.1 has another default for appendfsync, and does not report backup-keep.
+	upgrading := false
+	for _, n := range a.byID {
+		upgrading = upgrading || n.settings()["backup-keep"] == ""
+	}
 	for _, s := range sharedSettings {
 		if len(nodes[s.directive]) < 2 {
 			continue
@@ -88,7 +98,7 @@ func (a *assessment) checkSettings() {
 		}
 		slices.Sort(groups)
 		text := fmt.Sprintf("%s differs: %s", s.directive, strings.Join(groups, ", "))
-		if s.benign {
+		if s.benign || s.directive == "appendfsync" && upgrading {
 			a.Notes = append(a.Notes, text)
 			continue
 		}

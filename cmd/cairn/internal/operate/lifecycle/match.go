@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/operate/admin"
+	"github.com/cairndb/cairn/server/config"
 	"github.com/cairndb/cairn/server/wire"
 )
 
@@ -133,7 +134,8 @@ func (o *Operator) compareSettings(p *Plan, n, ref *profile) {
 	slices.Sort(names)
 	for _, name := range slices.Compact(names) {
 		have, want := n.setting(name), ref.setting(name)
-		if have == want || !n.hasDirective(name) || !ref.hasDirective(name) {
+		inherited := config.ClusterWide(name) && !ref.state.Standalone()
+		if have == want || inherited || !n.hasDirective(name) || !ref.hasDirective(name) {
 			continue
 		}
 		text := fmt.Sprintf("%s has %s %q, but %s has %q", n, name, redact(have), ref, redact(want))

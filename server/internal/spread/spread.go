@@ -1,4 +1,17 @@
-package auth
+// Package spread synchronizes a small state between the nodes of a cluster, without consensus. The
+// owner of the state encodes it as text, and merges another node's text such that the order of
+// merges does not matter.
+//
+// A node pushes its own changes to all reachable nodes. Nodes catch up on missed changes by syncing
+// in pairs: when a node joins or reconnects, and periodically with a random peer. The protocol is:
+//
+//	caller → node: digest(8) of its text
+//	node → caller: 1 if its own digest matches, which ends the exchange; otherwise 0 and its text
+//	caller → node: the caller's text, merged with the node's
+//	node → caller: 1 once that has been applied
+//
+// A text is preceded by its length(4, big endian).
+package spread
 
 import (
 	"context"
@@ -18,26 +31,26 @@ import (
 	"github.com/cairndb/cairn/cluster/slotmap"
 	"github.com/cairndb/cairn/engine/codec"
 	"github.com/cairndb/cairn/engine/wake"
-	"github.com/cairndb/cairn/server/acl"
 )
 
-// syncer synchronizes cluster-wide users (acl.Shared) between nodes. A node that receives a
-// change saves it, applies it, and pushes it to all reachable nodes. Nodes catch up on missed
-// changes by syncing in pairs: when a node joins or reconnects, and periodically with a random
-// peer. The protocol is:
-//
-//	caller → node: digest(8) of the text of all shared users
-//	node → caller: 1 if its own digest matches, which ends the exchange; otherwise 0 and its text
-//	caller → node: the caller's text, merged with the node's
-//	node → caller: 1 once that has been applied
-//
-// A text is length(4, big endian) followed by the output of acl.Users.SharedText.
-type syncer struct {
-	users   *acl.Users
-	cluster *cluster.Cluster
-	logger  *slog.Logger
-	merge   func(text string) // applies the users received from another node
-	wake    chan struct{}     // cluster membership may have changed
+// Options configure a Syncer.
+type Options struct {
+	Subject string // names the state in the log
+	Cluster *cluster.Cluster
+	// Dial opens a stream, which the other node passes to Serve.
+	Dial func(context.Context, slotmap.NodeID) (net.Conn, error)
+	// Text returns this node's state, which has at most MaxText bytes.
+	Text    func() string
+	MaxText int
+	// Merge applies another node's state, and reports whether that has changed this node's.
+	Merge  func(text string) (changed bool)
+	Logger *slog.Logger
+}
+
+// Syncer synchronizes one state with the other nodes.
+type Syncer struct {
+	o    Options
+	wake chan struct{} // cluster membership may have changed
 
 	mu      sync.Mutex
 	pending map[slotmap.NodeID]bool // nodes to sync with
@@ -62,32 +75,36 @@ const (
 	syncFanout   = 3
 )
 
-func newSyncer(o Options, merge func(text string)) *syncer {
-	return &syncer{
-		users: o.Users, cluster: o.Cluster, logger: o.Logger, merge: merge,
-		wake: make(chan struct{}, 1), pending: make(map[slotmap.NodeID]bool),
-	}
+// New returns a Syncer. The caller must call Run, and pass incoming streams to Serve.
+func New(o Options) *Syncer {
+	return &Syncer{o: o, wake: make(chan struct{}, 1), pending: make(map[slotmap.NodeID]bool)}
 }
 
-// push sends a local change to all reachable nodes, and leaves it to the run loop to retry failed
+// MembershipChanged makes Run check for nodes that have joined or reconnected.
+func (s *Syncer) MembershipChanged() { wake.Notify(s.wake) }
+
+// Push sends a local change to all reachable nodes, and leaves it to the run loop to retry failed
 // syncs.
-func (s *syncer) push(ctx context.Context) {
-	s.schedule(s.cluster.Reachable()...)
+func (s *Syncer) Push(ctx context.Context) {
+	s.schedule(s.o.Cluster.Reachable()...)
 	ctx, cancel := context.WithTimeout(ctx, pushTimeout)
 	defer cancel()
 	s.syncPending(ctx)
 	wake.Notify(s.wake)
 }
 
-// spread forwards a change from another node to a few more; see maxJoinSyncs.
-func (s *syncer) spread() {
-	if others := s.cluster.Reachable(); len(others) > maxJoinSyncs {
+// merge applies another node's text, and forwards a change to a few more nodes; see maxJoinSyncs.
+func (s *Syncer) merge(text string) {
+	if !s.o.Merge(text) {
+		return
+	}
+	if others := s.o.Cluster.Reachable(); len(others) > maxJoinSyncs {
 		s.scheduleRandom(others, syncFanout)
 		wake.Notify(s.wake)
 	}
 }
 
-func (s *syncer) schedule(ids ...slotmap.NodeID) {
+func (s *Syncer) schedule(ids ...slotmap.NodeID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, id := range ids {
@@ -96,13 +113,13 @@ func (s *syncer) schedule(ids ...slotmap.NodeID) {
 }
 
 // scheduleRandom schedules a sync with up to limit randomly chosen nodes.
-func (s *syncer) scheduleRandom(ids []slotmap.NodeID, limit int) {
+func (s *Syncer) scheduleRandom(ids []slotmap.NodeID, limit int) {
 	rand.Shuffle(len(ids), func(i, j int) { ids[i], ids[j] = ids[j], ids[i] })
 	s.schedule(ids[:min(len(ids), limit)]...)
 }
 
 // takePending returns the nodes that are due for a sync, and clears the list.
-func (s *syncer) takePending() (ids []slotmap.NodeID) {
+func (s *Syncer) takePending() (ids []slotmap.NodeID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for id := range s.pending {
@@ -112,11 +129,11 @@ func (s *syncer) takePending() (ids []slotmap.NodeID) {
 	return ids
 }
 
-// run syncs with nodes that join, and periodically with others, until ctx is canceled.
-func (s *syncer) run(ctx context.Context) {
+// Run syncs with nodes that join, and periodically with others, until ctx is canceled.
+func (s *Syncer) Run(ctx context.Context) {
 	known := map[slotmap.NodeID]bool{}
 	for {
-		peers := s.cluster.Reachable()
+		peers := s.o.Cluster.Reachable()
 		now := make(map[slotmap.NodeID]bool, len(peers))
 		var joined []slotmap.NodeID
 		for _, id := range peers {
@@ -147,19 +164,19 @@ func (s *syncer) run(ctx context.Context) {
 }
 
 // syncPending syncs with all nodes that are due. It returns false if any sync must be retried.
-func (s *syncer) syncPending(ctx context.Context) (done bool) {
+func (s *Syncer) syncPending(ctx context.Context) (done bool) {
 	sem := make(chan struct{}, syncConcurrency)
 	var all sync.WaitGroup
 	for _, id := range s.takePending() {
 		all.Go(func() {
 			sem <- struct{}{}
 			defer func() { <-sem }()
-			err := s.syncWith(ctx, id)
-			if err == nil || isStreamRejected(err) {
+			err := s.SyncWith(ctx, id)
+			if err == nil {
 				return
 			}
-			s.logger.Debug("failed to sync users with node", "node", id, "err", err)
-			if o := s.cluster.View().Node(id); o != nil && !o.Fail { // a failed node is synced when it reconnects
+			s.o.Logger.Debug("failed to sync with node", "subject", s.o.Subject, "node", id, "err", err)
+			if o := s.o.Cluster.View().Node(id); o != nil && !o.Fail { // a failed node is synced when it reconnects
 				s.schedule(id)
 			}
 		})
@@ -170,8 +187,8 @@ func (s *syncer) syncPending(ctx context.Context) (done bool) {
 	return len(s.pending) == 0
 }
 
-// isStreamRejected reports whether err means that a node does not serve user sync streams. It
-// is still starting, and will initiate a sync itself.
+// isStreamRejected reports whether err means that a node does not serve these streams yet. It will
+// initiate a sync itself once it does.
 func isStreamRejected(err error) bool {
 	return errors.Is(err, gossip.ErrHandshake) && !errors.Is(err, os.ErrDeadlineExceeded) && !errors.Is(err, context.DeadlineExceeded)
 }
@@ -180,43 +197,46 @@ var digestTable = crc64.MakeTable(crc64.ECMA)
 
 func digestOf(text string) uint64 { return crc64.Checksum([]byte(text), digestTable) }
 
-// syncWith runs the caller's side of the sync protocol.
-func (s *syncer) syncWith(ctx context.Context, id slotmap.NodeID) error {
+// SyncWith runs the caller's side of the sync protocol. A node that rejects the stream counts as
+// synced; see isStreamRejected.
+func (s *Syncer) SyncWith(ctx context.Context, id slotmap.NodeID) error {
 	ctx, cancel := context.WithTimeout(ctx, syncTimeout)
 	defer cancel()
-	conn, err := s.cluster.DialUsers(ctx, id)
-	if err != nil {
+	conn, err := s.o.Dial(ctx, id)
+	if isStreamRejected(err) && ctx.Err() == nil {
+		return nil
+	} else if err != nil {
 		return err
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-	if _, err := conn.Write(binary.BigEndian.AppendUint64(nil, digestOf(s.users.SharedText(false)))); err != nil {
+	if _, err := conn.Write(binary.BigEndian.AppendUint64(nil, digestOf(s.o.Text()))); err != nil {
 		return err
 	}
 	if same, err := readFlag(conn); err != nil || same {
 		return err
 	}
-	text, err := readText(conn)
+	text, err := readText(conn, s.o.MaxText)
 	if err != nil {
 		return err
 	}
 	s.merge(text)
-	if err := writeText(conn, nil, s.users.SharedText(false)); err != nil {
+	if err := writeText(conn, nil, s.o.Text()); err != nil {
 		return err
 	}
 	_, err = readFlag(conn)
 	return err
 }
 
-// serve runs the responding side of the sync protocol.
-func (s *syncer) serve(conn net.Conn) {
+// Serve runs the responding side of the sync protocol.
+func (s *Syncer) Serve(conn net.Conn) {
 	defer conn.Close()
 	_ = conn.SetDeadline(time.Now().Add(syncTimeout))
 	var digest [8]byte
 	if _, err := io.ReadFull(conn, digest[:]); err != nil {
 		return
 	}
-	local := s.users.SharedText(false)
+	local := s.o.Text()
 	if binary.BigEndian.Uint64(digest[:]) == digestOf(local) {
 		_, _ = conn.Write([]byte{1})
 		return
@@ -224,7 +244,7 @@ func (s *syncer) serve(conn net.Conn) {
 	if writeText(conn, []byte{0}, local) != nil {
 		return
 	}
-	if text, err := readText(conn); err == nil {
+	if text, err := readText(conn, s.o.MaxText); err == nil {
 		s.merge(text)
 		_, _ = conn.Write([]byte{1})
 	}
@@ -242,11 +262,11 @@ func writeText(w io.Writer, before []byte, text string) error {
 }
 
 // readText reads a length-prefixed text.
-func readText(r io.Reader) (string, error) {
+func readText(r io.Reader, limit int) (string, error) {
 	var head [4]byte
 	if _, err := io.ReadFull(r, head[:]); err != nil {
 		return "", err
 	}
-	text, err := codec.ReadBody(r, nil, int(binary.BigEndian.Uint32(head[:])), maxShared)
+	text, err := codec.ReadBody(r, nil, int(binary.BigEndian.Uint32(head[:])), limit)
 	return string(text), err
 }

@@ -1,0 +1,189 @@
+package sim
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/cairndb/cairn/tools/poll"
+)
+
+// TestStandaloneRolesSurviveRestarts fails over a pair whose command lines state the old roles.
+func TestStandaloneRolesSurviveRestarts(t *testing.T) {
+	Run(t, func(t *testing.T, s *Sim) {
+		port := strconv.Itoa(Port)
+		old := s.StartNodes(1, "--cluster-enabled", "no")[0]
+		next := s.StartNodes(1, "--cluster-enabled", "no", "--replicaof", old.IP.String(), port)[0]
+		linked := func(n *Node) {
+			t.Helper()
+			poll.Until(t, n.String()+" replicates", func() bool { return info(t, n, "replication", "master_link_status") == "up" })
+		}
+		linked(next)
+		do(t, old, "FAILOVER", "TO", next.IP.String(), port)
+		linked(old)
+		old.PowerOff()
+		do(t, next, "SET", "k", "new")
+		next.PowerOff()
+		old.Start()
+		next.Start()
+		linked(old)
+		if role, got := info(t, next, "replication", "role"), do(t, next, "GET", "k"); role != "master" || got != "new" {
+			t.Errorf("the promoted node is a %s with the value %q, want a master with the acknowledged write", role, got)
+		}
+
+		// A failover that fails leaves the saved role as it was.
+		do(t, old, "ACL", "SETUSER", "default", "-replicaof")
+		do(t, next, "FAILOVER", "TO", old.IP.String(), port)
+		awaitLog(t, "failover failed", next)
+		next.PowerOff()
+		next.Start()
+		do(t, next, "SET", "k", "newer")
+	})
+}
+
+func setting(t *testing.T, n *Node, name string) string {
+	t.Helper()
+	v, err := n.Do("CONFIG", "GET", name)
+	if err != nil || len(v.Elems) != 2 {
+		t.Fatalf("CONFIG GET %s on %v: %v, %v", name, n, v, err)
+	}
+	return v.Elems[1].Text
+}
+
+func expectSetting(t *testing.T, name, want string, nodes ...*Node) {
+	t.Helper()
+	for _, n := range nodes {
+		if got := setting(t, n, name); got != want {
+			t.Errorf("%v: got %s %s, want %s", n, name, got, want)
+		}
+	}
+}
+
+func awaitSetting(t *testing.T, name, want string, nodes ...*Node) {
+	t.Helper()
+	poll.Succeeds(t, 5*time.Second, func() error {
+		for _, n := range nodes {
+			if got := setting(t, n, name); got != want {
+				return fmt.Errorf("%v: got %s %s, want %s", n, name, got, want)
+			}
+		}
+		return nil
+	})
+}
+
+func TestJoiningNodeAdoptsSettings(t *testing.T) {
+	Run(t, func(t *testing.T, s *Sim) {
+		nodes := oneShard(t, s, 3, 0, "--replication-acks", "1")
+		do(t, nodes[1], "CONFIG", "SET", "backup-keep", "90", "maxclients", "77")
+		expectSetting(t, "backup-keep", "90", nodes...)
+		expectSetting(t, "maxclients", "10000", nodes[0])
+
+		added := s.StartNodes(1, "--appendfsync", "no")[0]
+		do(t, added, "CONFIG", "SET", "backup-keep", "1") // local, although it is the latest change
+		follow(t, added, nodes[0])
+		all := append(nodes, added)
+		for range 2 {
+			awaitSetting(t, "replication-acks", "1", all...)
+			expectSetting(t, "appendfsync", "always", all...)
+			expectSetting(t, "backup-keep", "90", all...)
+			s.Isolate(added) // it must not depend on the others after a restart
+			added.PowerOff()
+			added.Start()
+		}
+	})
+}
+
+// A node that leaves must not carry its cluster's newer versions into another cluster.
+func TestSettingsStayInTheirCluster(t *testing.T) {
+	Run(t, func(t *testing.T, s *Sim) {
+		first, second := oneShard(t, s, 2, 0, "--backup-keep", "90"), oneShard(t, s, 4, 0)
+		moved := second[3]
+		do(t, moved, "CONFIG", "SET", "backup-keep", "1")
+		eventually(t, moved, "CLUSTER", "RESET", "HARD")
+		follow(t, moved, first[0])
+		awaitSetting(t, "backup-keep", "90", append(first, moved)...)
+		expectSetting(t, "backup-keep", "1", second[:3]...)
+	})
+}
+
+func TestSettingsNeedQuorum(t *testing.T) {
+	Run(t, func(t *testing.T, s *Sim) {
+		nodes := formShards(t, s.StartNodes(3), 3)
+		away := nodes[0]
+		s.Isolate(away)
+		expectError(t, away, "nothing was changed", "CONFIG", "SET", "appendfsync", "no")
+		expectError(t, away, "nothing was changed", "CONFIG", "SET", "timeout", "5", "min-slaves-to-write", "2")
+		expectSetting(t, "appendfsync", "always", away)
+		expectSetting(t, "timeout", "0", away)
+
+		// A primary that has missed a change applies it before it accepts a write.
+		for i, comeBack := range []func(){s.Heal, away.Start} {
+			poll.Until(t, "the primary has stopped serving", func() bool {
+				v, err := away.Do("GET", "{"+tagIn(0)+"}")
+				return err != nil || v.IsError()
+			})
+			do(t, nodes[1], "CONFIG", "SET", "min-replicas-to-write", "1")
+			comeBack()
+			poll.Until(t, "the primary requires a replica", func() bool {
+				v, err := away.Do("SET", "{"+tagIn(0)+"}", "v")
+				if err == nil && !v.IsError() {
+					t.Fatalf("round %d: violation: the primary accepted a write without a replica", i)
+				}
+				return strings.HasPrefix(v.Text, "NOREPLICAS")
+			})
+			do(t, away, "CONFIG", "SET", "min-replicas-to-write", "0")
+			away.Kill()
+		}
+	})
+}
+
+func TestOnlyEditsChangeSettings(t *testing.T) {
+	Run(t, func(t *testing.T, s *Sim) {
+		nodes := oneShard(t, s, 3, 0, "--backup-keep", "10")
+		do(t, nodes[0], "CONFIG", "SET", "backup-keep", "20")
+		nodes[1].Stop()
+		nodes[1].Start()
+		expectSetting(t, "backup-keep", "20", nodes...)
+
+		nodes[2].Stop()
+		nodes[2].args = []string{"--backup-keep", "40"}
+		nodes[2].Start()
+		awaitSetting(t, "backup-keep", "40", nodes...)
+	})
+}
+
+func TestDifferingFoundersKeepTheirSettings(t *testing.T) {
+	Run(t, func(t *testing.T, s *Sim) {
+		nodes := formShards(t, append(s.StartNodes(2), s.StartNodes(1, "--backup-keep", "90")...), 3)
+		s.Skip(2 * time.Minute)
+		expectSetting(t, "backup-keep", "30", nodes[:2]...)
+		expectSetting(t, "backup-keep", "90", nodes[2])
+		do(t, nodes[0], "CONFIG", "SET", "backup-keep", "30")
+		expectSetting(t, "backup-keep", "30", nodes...)
+	})
+}
+
+// The other nodes restart with a lower timeout, while the primary is partitioned with a long lease.
+func TestLoweredNodeTimeoutKeepsOnePrimary(t *testing.T) {
+	Run(t, func(t *testing.T, s *Sim) {
+		nodes := oneShard(t, s, 2, 1)
+		primary, replica := nodes[0], nodes[1]
+		do(t, primary, "CONFIG", "SET", "cluster-node-timeout", "20000")
+		s.Skip(10 * time.Second)
+		s.Isolate(primary)
+		do(t, replica, "CONFIG", "SET", "cluster-node-timeout", "1000")
+		for _, n := range nodes[1:] {
+			n.Kill()
+			n.Start()
+		}
+		s.Skip(2 * time.Second)
+		do(t, primary, "GET", "k") // its lease is still valid
+		eventually(t, replica, "CLUSTER", "FAILOVER", "FORCE")
+		eventually(t, replica, "GET", "k")
+		if v, err := primary.Do("GET", "k"); err == nil && !v.IsError() {
+			t.Error("violation: two primaries serve")
+		}
+	})
+}

@@ -1,0 +1,159 @@
+package config
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// clusterWide lists the directives on which durability, leases or retention depend. They have one
+// value per cluster, which each member holds as an entry of its state. The entry with the highest
+// version wins, so nodes converge in whatever order they exchange their entries.
+var clusterWide = []string{
+	"appendfsync", "backup-keep", "backup-max-held", "cluster-node-timeout", "cluster-replica-validity-factor",
+	"min-replicas-max-lag", "min-replicas-to-write", "replication-acks", "replication-acks-timeout",
+	"rollback-max-age", "rollback-max-size",
+}
+
+// initialVersion marks the value that a node had when its cluster was formed or upgraded. Members
+// whose initial values differ keep them until an operator sets one: the safest value could stop a
+// shard that has no replica.
+const initialVersion = 1
+
+// ClusterWide reports whether a directive has one value per cluster.
+func ClusterWide(name string) bool {
+	d := find(name)
+	return d != nil && d.clusterWide()
+}
+
+// ClusterWideNames returns the directives that have one value per cluster.
+func ClusterWideNames() []string { return slices.Clone(clusterWide) }
+
+func (d *Directive) clusterWide() bool { return slices.Contains(clusterWide, d.Name) }
+
+// supersedes reports whether e replaces o. Ties are broken the same way on all nodes.
+func (e entry) supersedes(o entry) bool {
+	return e.version > o.version || e.version == o.version && e.version != initialVersion && e.value > o.value
+}
+
+// JoinCluster sets the cluster that the node belongs to, or none if id is empty. The entries of
+// another cluster are discarded, but their values stay in effect until others replace them.
+func (c *Config) JoinCluster(id string) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.state.cluster == id {
+		return nil
+	}
+	c.state.cluster = id
+	clear(c.state.entries)
+	if id != "" {
+		return nil // saved with the first entries
+	}
+	return c.saveState()
+}
+
+// HasClusterValues reports whether the node has the cluster's value of each cluster-wide directive.
+func (c *Config) HasClusterValues() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return len(c.state.entries) == len(clusterWide)
+}
+
+// InitClusterValues makes the node's own values the cluster's, wherever it knows no others.
+func (c *Config) InitClusterValues() error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, name := range clusterWide {
+		d := byName[name]
+		if _, ok := c.state.entries[d]; !ok && c.state.cluster != "" {
+			c.state.entries[d] = c.state.initial(d, c.value(d).saved())
+		}
+	}
+	return c.saveState()
+}
+
+// initial returns an entry with an initial value. That is not a command, so an edit of the sources
+// since startup still counts at the next start.
+func (s *state) initial(d *Directive, value string) entry {
+	given, isGiven := s.given[d]
+	return entry{initialVersion, value, given, isGiven}
+}
+
+// proposals returns the entries that make the current values of the changed directives the
+// cluster's.
+func (c *Config) proposals(changes []change) map[*Directive]entry {
+	entries := map[*Directive]entry{}
+	for _, ch := range changes {
+		if c.state.cluster == "" || !ch.d.clusterWide() {
+			continue
+		}
+		e, value := c.state.entries[ch.d], c.value(ch.d).saved()
+		if e.version <= initialVersion || e.value != value { // tools repeat a change on every node
+			e = entry{version: c.state.nextVersion(), value: value}
+		}
+		entries[ch.d] = e
+	}
+	return entries
+}
+
+// ClusterValues returns the node's entries, in the format that MergeClusterValues reads. The text
+// is equal on nodes that agree.
+func (c *Config) ClusterValues() string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.state.format(false)
+}
+
+// MergeClusterValues applies and saves the entries of another node that supersede this node's. It
+// returns the values that have changed, and reports whether any entry has. The values take effect
+// even if they cannot be saved.
+func (c *Config) MergeClusterValues(text string) (changed []Change, merged bool, err error) {
+	cluster, theirs, err := parseState(text)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if err != nil || cluster == "" || cluster != c.state.cluster {
+		return nil, false, err
+	}
+	var changes []change
+	newer := map[*Directive]entry{}
+	for _, name := range clusterWide {
+		d := byName[name]
+		if !theirs[d].supersedes(c.state.entries[d]) {
+			continue
+		}
+		v, invalid := d.parseSaved(theirs[d].value)
+		if invalid != nil {
+			err = errors.Join(err, fmt.Errorf("%s: %w", name, invalid))
+			continue
+		}
+		newer[d] = theirs[d]
+		if !v.same(c.value(d)) {
+			changes = append(changes, change{name, d, v})
+			changed = append(changed, Change{name, c.value(d).text, v.text})
+		}
+	}
+	if len(newer) == 0 {
+		return nil, false, err
+	}
+	if err := c.apply(changes); err != nil {
+		return nil, false, err
+	}
+	return changed, true, errors.Join(err, c.adopt(newer))
+}
+
+// format returns the lines of StateFile. local adds what the node's own sources gave.
+func (s *state) format(local bool) string {
+	var b strings.Builder
+	if s.cluster != "" {
+		fmt.Fprintln(&b, "cluster", s.cluster)
+	}
+	for _, d := range all {
+		if e, ok := s.entries[d]; ok && local && e.isGiven {
+			fmt.Fprintln(&b, d.Name, e.version, quote(e.value), quote(e.given))
+		} else if ok {
+			fmt.Fprintln(&b, d.Name, e.version, quote(e.value))
+		}
+	}
+	return b.String()
+}
