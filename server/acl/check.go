@@ -37,6 +37,8 @@ type Request struct {
 	Implied *Implication
 	// Keys are the keys in Args.
 	Keys []Key
+	// WritesAllKeys is set if the request deletes or replaces keys that it does not name.
+	WritesAllKeys bool
 	// Channels is the range of Args that holds channels or channel patterns.
 	Channels [2]int
 	Patterns bool
@@ -85,6 +87,9 @@ func (s *selector) check(q *Request) (Reason, int) {
 		return DeniedCommand, 0
 	}
 	if !s.allKeys {
+		if q.WritesAllKeys && !slices.ContainsFunc(s.keys, func(p keyPattern) bool { return p.glob == "*" && p.write }) {
+			return DeniedKey, 0
+		}
 		for i := range q.Keys {
 			if k := &q.Keys[i]; !s.allowsKey(q.Args[k.At], k.Read, k.Write) {
 				return DeniedKey, k.At

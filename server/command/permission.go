@@ -44,7 +44,24 @@ func DenialText(reason acl.Reason, user *acl.User, cmd *Command) string {
 	case acl.DeniedDatabase:
 		return "No permissions to access database"
 	}
+	if cmd.Flags&WritesAllKeys != 0 {
+		return "User " + user.Name + " has no permissions to write all keys, which the '" + cmd.Name + "' command needs"
+	}
 	return "No permissions to access a " + reason.String()
+}
+
+// EmulationError is like ACLError, for a command that a proxy applies only to the user's own keys.
+func (s *Session) EmulationError(n *node.Node, cmd *Command, args [][]byte) string {
+	if reason := s.checkRules(n, cmd, args, contextTopLevel, false); reason != acl.Allowed {
+		return "NOPERM " + DenialText(reason, s.user, cmd)
+	}
+	return ""
+}
+
+// MayRunOnAnyKeys reports whether the session's user may run a command with any arguments.
+func (s *Session) MayRunOnAnyKeys(cmd *Command) bool {
+	perms, q := s.user.Permissions(), cmd.aclTemplate
+	return perms.All() || cmd.Channels.Count == 0 && !perms.RestrictsDatabases() && perms.AllowsPrefixes(&q, []string{""}, true)
 }
 
 // aclErrorInExec is ACLError for a command that was permitted when it was queued.
@@ -89,11 +106,16 @@ func (c *Ctx) RulesAllow() bool {
 
 // checkACL checks a request against the session's user, and logs a denial.
 func (s *Session) checkACL(n *node.Node, cmd *Command, args [][]byte, context string) acl.Reason {
+	return s.checkRules(n, cmd, args, context, cmd.Flags&WritesAllKeys != 0)
+}
+
+func (s *Session) checkRules(n *node.Node, cmd *Command, args [][]byte, context string, writesAllKeys bool) acl.Reason {
 	perms := s.user.Permissions()
 	if perms.All() {
 		return acl.Allowed
 	}
 	cmd.fillACLRequest(&s.aclRequest, args)
+	s.aclRequest.WritesAllKeys = writesAllKeys
 	if perms.RestrictsDatabases() {
 		cmd.addACLDatabases(&s.aclRequest, s.QueueDB(), n.Store.Databases())
 	}

@@ -16,7 +16,7 @@ const FarewellCode = "CLOSING"
 // the new client's address if the proxy is trusted to report it, and otherwise "".
 func (s *Session) Attach(n *node.Node, origin string) {
 	s.Proxied.Store(true)
-	s.origin, s.confined = origin, false
+	s.origin, s.confined, s.protected = origin, false, nil
 	s.ReplConf, s.Transfer = ReplConf{}, nil
 	s.SetLibName("")
 	s.SetLibVersion("")
@@ -32,18 +32,35 @@ func (s *Session) Origin() string { return cmp.Or(s.origin, s.Addr) }
 // scriptErrorCode marks an error that a script has produced. A proxy removes it.
 const scriptErrorCode = "SCRIPTERROR"
 
-// reservedCodes are the error codes that a proxy acts on.
-var reservedCodes = []string{"MOVED", "ASK", "TRYAGAIN", "CLUSTERDOWN", "LOADING", "READONLY", FarewellCode, scriptErrorCode}
+// retriedCodes are the error codes after which clients send a request again, and reservedCodes all
+// that a proxy acts on.
+var (
+	retriedCodes  = []string{"MOVED", "ASK", "TRYAGAIN", "CLUSTERDOWN", "LOADING"}
+	reservedCodes = slices.Concat(retriedCodes, []string{"READONLY", FarewellCode, scriptErrorCode})
+)
 
-// escapeError puts the code escape before the reply at Out.Buf[start] if that starts with one of
-// codes. A proxy would otherwise repeat a request that has run, because of a text that a client has
-// chosen.
+// escapeScriptError marks the result of a script, at Out.Buf[start], if it looks like a rejection.
+func (c *Ctx) escapeScriptError(start int) {
+	if c.Proxied.Load() {
+		c.escapeError(start, scriptErrorCode, reservedCodes...)
+	} else {
+		c.escapeError(start, scriptErrorCode, retriedCodes...)
+	}
+}
+
+// escapeError puts the code escape before the reply at Out.Buf[start] if that has one of codes. A
+// client would otherwise repeat a request that has run, because of a text that a user has chosen.
 func (c *Ctx) escapeError(start int, escape string, codes ...string) {
 	text, isError := bytes.CutPrefix(c.Out.Buf[start:], []byte("-"))
-	if !isError || c.nested || !c.Proxied.Load() {
+	if !isError || c.nested {
 		return
 	}
-	if slices.ContainsFunc(codes, func(code string) bool { return bytes.HasPrefix(text, []byte(code)) }) {
+	// A proxy removes the mark, so for it a prefix is enough.
+	hasCode := func(code string) bool {
+		rest, ok := bytes.CutPrefix(text, []byte(code))
+		return ok && (c.Proxied.Load() || rest[0] == ' ' || rest[0] == '\r')
+	}
+	if slices.ContainsFunc(codes, hasCode) {
 		c.Out.Buf = slices.Insert(c.Out.Buf, start+1, []byte(escape+" ")...)
 	}
 }

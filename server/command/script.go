@@ -50,7 +50,7 @@ func (c *Ctx) RunScript(s *script.Script, keys, args [][]byte) {
 	c.errorCounted = len(h.failure) > 0 && bytes.HasPrefix(c.Out.Buf[begin:], h.failure)
 	h.release()
 	if err == nil {
-		c.escapeError(begin, scriptErrorCode, reservedCodes...)
+		c.escapeScriptError(begin)
 		return
 	}
 	c.Txn.Rollback(mark)

@@ -86,7 +86,9 @@ func (c *Ctx) RunSearch(work SearchWork) {
 		memory.ReturnToParent()
 		reply := len(c.Out.Buf)
 		replySearch(c, out, err)
-		c.escapeError(reply, "ERR", FarewellCode) // some errors start with the name of the index
+		if c.Proxied.Load() { // some errors start with the name of the index
+			c.escapeError(reply, "ERR", FarewellCode)
+		}
 		failed := reply < len(c.Out.Buf) && c.Out.Buf[reply] == '-'
 		c.tally.call(c, c.Cmd, took, failed)
 		observe(c, took, reply)

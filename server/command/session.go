@@ -50,6 +50,7 @@ type Session struct {
 	aclRequest acl.Request // reused for ACL checks of user
 	origin     string      // see Origin
 	confined   bool        // see Confine
+	protected  [][]byte    // see Protect
 
 	askedSentinel bool              // a SENTINEL command found the sole shard
 	usedDatabase  bool              // sent a command that Redis Sentinel does not have

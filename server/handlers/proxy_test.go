@@ -116,6 +116,27 @@ func TestProxyAllowed(t *testing.T) {
 	expect(t, c, ":1", "DBSIZE")
 }
 
+func TestFlushNeedsAllKeys(t *testing.T) {
+	t.Parallel()
+	c := startLive(t).dial()
+	must(t, c, "SET", "k", "v")
+	for _, rules := range []string{"~a*", "~a* %R~*", "~a* (~* +get)"} {
+		must(t, c, append([]string{"ACL", "SETUSER", "default", "resetkeys", "clearselectors"}, strings.SplitN(rules, " ", 2)...)...)
+		for _, request := range []string{"FLUSHDB", "FLUSHALL", "SWAPDB 0 1"} {
+			args := strings.Fields(request)
+			expectPart(t, c, "-NOPERM User default has no permissions to write all keys", args...)
+			expectPart(t, c, "ACL failure", append([]string{"EVAL", "return redis.call(unpack(ARGV))", "0"}, args...)...)
+			must(t, c, "MULTI")
+			expectPart(t, c, "-NOPERM", args...)
+			expectPart(t, c, "-EXECABORT", "EXEC")
+			expect(t, c, "+OK", "CAIRN.PROXY", "ALLOWED", args[0])
+		}
+		expect(t, c, ":1", "DBSIZE")
+	}
+	must(t, c, "ACL", "SETUSER", "default", "%W~*")
+	must(t, c, "FLUSHDB")
+}
+
 // independentOfKeyspace lists the keyless commands that a script may call through a proxy. A
 // container stands for its other subcommands.
 var independentOfKeyspace = strings.Fields(`asking readonly readwrite select himport ping echo time lolwut lastsave pfselftest
@@ -194,6 +215,11 @@ func TestProxiedScriptErrors(t *testing.T) {
 	for _, script := range []string{"return {err=ARGV[1]}", "error({err=ARGV[1]})"} {
 		for _, text := range []string{"CLOSING x", "MOVED 1 x", "TRYAGAIN x", "SCRIPTERROR x"} {
 			expectPart(t, c, "-SCRIPTERROR "+text, "EVAL", script, "0", text)
+		}
+		for _, text := range []string{"MOVED 1 x", "ASK 1 x", "TRYAGAIN x", "CLUSTERDOWN x", "LOADING x"} {
+			expectPart(t, direct, "-SCRIPTERROR "+text, "EVAL", script, "0", text)
+		}
+		for _, text := range []string{"CLOSING x", "SCRIPTERROR x", "ASKED twice"} {
 			expectPart(t, direct, "-"+text, "EVAL", script, "0", text)
 		}
 		expectPart(t, c, "-OTHER x", "EVAL", script, "0", "OTHER x")

@@ -280,6 +280,18 @@ var execution = []Difference{
 		Note:     "Redis runs one command at a time.",
 	},
 	{
+		Name:     "script errors",
+		Commands: "eval eval_ro evalsha evalsha_ro fcall fcall_ro",
+		Cairn:    "If a script's own error has the code `MOVED`, `ASK`, `TRYAGAIN`, `CLUSTERDOWN` or `LOADING`, `SCRIPTERROR` precedes it.",
+		Note:     "Clients would run the script again, although it may have written.",
+	},
+	{
+		Name:     "flush permissions",
+		Commands: "flushall flushdb swapdb",
+		Cairn:    "`FLUSHDB`, `FLUSHALL` and `SWAPDB` need write access to all keys.",
+		Note:     "Redis ignores the user's key patterns, so one application can delete the keys of another.",
+	},
+	{
 		Name:     "SCRIPT KILL",
 		Commands: "script|kill",
 		Cairn:    "`SCRIPT KILL` terminates all scripts that have run for `busy-reply-threshold` and rolls back their writes. A role change does the same after 5 seconds.",

@@ -240,7 +240,13 @@ func (s *session) attemptOnShard(o *op, members []string) error {
 }
 
 // flush fails if a slot may have moved to a shard that had already been flushed.
-func (s *session) flush(_ *route, args [][]byte) error {
+func (s *session) flush(r *route, args [][]byte) error {
+	// Otherwise the shards without a namespace would be flushed, although the command is denied.
+	if len(s.namespaces) > 0 && len(s.cluster.view.Load().Shards) > 1 && r.Name != "swapdb" {
+		if _, err := s.askAll(words("CAIRN.PROXY", "MAYFLUSH", r.Name)); unlessUnknown(err) != nil {
+			return err
+		}
+	}
 	before, reply, err := s.writeAll(args)
 	if err != nil {
 		return err

@@ -46,8 +46,8 @@ func TestCluster(t *testing.T) {
 		"failed select": testFailedSelect, "client list": testClientList, "whole keyspace": testWholeKeyspace,
 		"namespace": testNamespace, "namespace events": testNamespaceEvents, "split transactions": testSplitTransactions,
 		"concurrent logins": testConcurrentLogins, "unconfirmed subscriptions": testUnconfirmedSubscriptions,
-		"unread subscriptions": testUnreadSubscriptions,
-		"recalled batch":       testRecalledBatch, "several proxies": testSeveralProxies,
+		"unread subscriptions": testUnreadSubscriptions, "denied writes": testDeniedWrites, "foreign flush": testForeignFlush,
+		"recalled batch": testRecalledBatch, "several proxies": testSeveralProxies,
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := fixture{nodes, startProxy(t, nodes[0].Addr(), smallMemory)}
@@ -113,7 +113,8 @@ func testSplitTransactions(t *testing.T, f fixture) {
 		DISCARD => OK; AUTH cache x => OK
 		MULTI => OK; MSET a 1 b 2 {a}2 3 => QUEUED; INCR b => QUEUED; LPOP a => QUEUED; MGET b c a => QUEUED
 		DEL {a}2 c => QUEUED; MSET a 9 b => QUEUED; EXEC => [OK 3 -WRONGTYPE ... [3 nil 1] 1 -ERR wrong number...]
-		` + spanning + `INCR x => QUEUED; EXEC => [2 4 -NOPERM ...]
+		` + spanning + `EXEC => [2 4]
+		` + spanning + `INCR x => QUEUED; EXEC => -EXECABORT ...NOPERM...
 		` + spanning + `RENAME a b => -CROSSSLOT ...; EXEC => -EXECABORT ...
 		` + spanning + `PUBLISH c m => -CROSSSLOT ...; EXEC => -EXECABORT ...
 		WATCH a => OK; MULTI => OK; INCR b => -CROSSSLOT ...; EXEC => -EXECABORT ...

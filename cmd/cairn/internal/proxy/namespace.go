@@ -81,10 +81,11 @@ func appendSortPatterns(indexes []int, args [][]byte) []int {
 	return indexes
 }
 
-// confine verifies that a link's user has no access outside the session's namespace, if any.
+// confine verifies that a link's user has no access outside the session's namespace. If it has none,
+// confine protects those of others.
 func (s *session) confine(l *link) error {
 	if s.namespace == nil {
-		return nil
+		return s.protectNamespaces(l)
 	}
 	l.send(append(words("CAIRN.PROXY", "CONFINE"), s.namespace.prefix))
 	text, err := l.status()

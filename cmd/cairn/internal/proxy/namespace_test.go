@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/remote"
+	"github.com/cairndb/cairn/tools/testnode"
 )
 
 func (f fixture) startNamespaces(t *testing.T) *testProxy {
@@ -48,6 +49,27 @@ func testNamespace(t *testing.T, f fixture) {
 		c.play(`DBSIZE => 2000; FLUSHDB => OK; DBSIZE => 0; SET a 1 => OK; FLUSHALL => OK; GET a => nil
 			CLIENT INFO => ...db=1 ...; RESET => RESET; GET a => outside; DBSIZE => 3`)
 	}
+}
+
+func testForeignFlush(t *testing.T, f fixture) {
+	p := f.startNamespaces(t)
+	jobs, cache := connect(t, p.addr), connect(t, p.addr)
+	jobs.play("AUTH jobs x => OK; SELECT 1 => OK; RPUSH pending job => 1")
+	cache.play(`MSET a 1 x{q} 1 => OK; FLUSHALL => -NOPERM ...{q}...; DBSIZE => 2; FLUSHDB => OK; DBSIZE => 0
+		SELECT 1 => OK; MSET a 1 b 1 c 1 => OK; FLUSHDB => -NOPERM ...{q}...; DBSIZE => 4`)
+	jobs.play("LLEN pending => 1; FLUSHDB => OK")
+	cache.play("DBSIZE => 3; FLUSHALL => OK; DBSIZE => 0")
+}
+
+// With one shard, scripts and transactions can flush too.
+func TestForeignFlushOnOneShard(t *testing.T) {
+	testnode.Parallel(t)
+	p := fixture{nodes: []*testnode.Node{testnode.StartCairn(t)}}.startNamespaces(t)
+	jobs := connect(t, p.addr)
+	jobs.play("AUTH jobs x => OK; RPUSH pending job => 1")
+	connect(t, p.addr).play(`FLUSHDB => -NOPERM ...; SWAPDB 1 0 => -NOPERM ...; SWAPDB 1 2 => OK
+		MULTI => OK; FLUSHALL => QUEUED; EXEC => [-NOPERM ...]; EVAL return~~redis.call('FLUSHDB') 0 => -NOPERM ...`)
+	jobs.play("LLEN pending => 1")
 }
 
 func testNamespaceEvents(t *testing.T, f fixture) {

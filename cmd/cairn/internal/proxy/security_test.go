@@ -25,6 +25,22 @@ func testUsers(t *testing.T, f fixture) {
 	c.expect(closed)
 }
 
+func testDeniedWrites(t *testing.T, f fixture) {
+	f.onNodes(t, "ACL SETUSER app reset on nopass ~a ~b +@all (~c +@all) => OK; ACL SETUSER all reset on nopass ~* +@all => OK")
+	c := connect(t, f.addr)
+	c.play(`MSET a 1 b 1 c 1 x 1 => OK; DEL y z => 0; AUTH app x => OK; MSET a 2 b 2 => OK
+		MSET a 3 x 3 b 3 => -NOPERM ...; MSET a 3 c 3 => -NOPERM ...; DEL a b x => -NOPERM ...; UNLINK x a => -NOPERM ...
+		AUTH all x => OK; MGET a b c x => [2 2 1 1]`)
+
+	// Only the owner of the first key checks the entire request.
+	for _, n := range f.nodes {
+		if node := connect(t, n.Addr()); node.do("GET a") != "2" {
+			node.play("ACL SETUSER all -mset => OK")
+		}
+	}
+	c.play("MSET a 4 b 4 c 4 => -ERR NOPERM ...applied to some of its keys); MGET a b c => [4 2 1]")
+}
+
 // remoteListener makes local clients appear to be on another machine.
 type remoteListener struct{ net.Listener }
 

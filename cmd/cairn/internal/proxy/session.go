@@ -78,6 +78,7 @@ type session struct {
 	spool                       spool
 	lookup                      command.LookupCache
 	lastRoute                   *route
+	unrestricted                unrestricted
 	keys                        []int
 }
 

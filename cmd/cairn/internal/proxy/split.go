@@ -30,6 +30,11 @@ func (s *session) split(r *route, args [][]byte) error {
 	if !s.hasWholeGroups(args) {
 		return s.refuse(wrongArity(r.Name))
 	}
+	if r.effect&writes != 0 && !s.isUnrestricted(r) {
+		if err := s.checkWhole(int(keys.Slot(args[s.keys[0]])), queue{[]*route{r}, [][][]byte{args}}); err != nil {
+			return err
+		}
+	}
 	args, last, err := s.join(0, args, s.splitBytes(args))
 	if err != nil {
 		return err
@@ -91,21 +96,26 @@ func (s *session) mergeParts(r *round, first int) error {
 	}
 	defer release(len(parts))
 	var failure error
+	applied := false
 	for i := range parts {
-		err := s.await(r, first+i)
+		refusal, err := "", s.await(r, first+i)
 		if err == nil && failure != nil && parts[i].state == sent {
-			_, err = parts[i].link.status()
+			refusal, err = parts[i].link.status()
 		} else if err == nil {
 			_, err = s.take(&parts[i])
 		}
 		if err != nil && !isReplyError(err) {
 			return err
 		}
+		applied = applied || parts[i].effect&writes != 0 && err == nil && refusal == "" && !parts[i].reply.isError()
 		if failure = cmp.Or(failure, err, parts[i].reply.err()); failure != nil {
 			release(i + 1) // other requests may be waiting for the memory
 		}
 	}
-	if s.usage.endTurn(); failure != nil {
+	switch s.usage.endTurn(); {
+	case failure != nil && applied:
+		return partlyApplied(failure)
+	case failure != nil:
 		return failure
 	}
 	return s.writeMerged(request, parts)

@@ -20,8 +20,9 @@ type part struct {
 
 // splitCommand records which parts hold the results of a queued command.
 type splitCommand struct {
-	parts []*part
-	split *splitRequest // nil if it has one slot
+	parts  []*part
+	split  *splitRequest // nil if it has one slot
+	writes bool
 }
 
 func (s *session) maySplit(t *transaction) bool {
@@ -29,6 +30,11 @@ func (s *session) maySplit(t *transaction) bool {
 }
 
 func (s *session) execSplit(t *transaction) error {
+	if err := s.checkWhole(t.slot, t.queue); isReplyError(err) {
+		return abortedBy(err.Error())
+	} else if err != nil {
+		return err
+	}
 	parts, commands, err := s.divide(t)
 	if err != nil {
 		return abortedBy(err.Error())
@@ -64,7 +70,7 @@ func (s *session) execSplit(t *transaction) error {
 func (s *session) divide(t *transaction) (parts []*part, commands []splitCommand, err error) {
 	bySlot := map[int]*part{}
 	for i, r := range t.routes {
-		var c splitCommand
+		c := splitCommand{writes: r.effect&writes != 0}
 		add := func(slot int, args [][]byte) {
 			p := bySlot[slot]
 			if p == nil {
@@ -179,11 +185,15 @@ func (p *part) next() (v value) {
 func (s *session) writeSplitResult(c splitCommand) error {
 	results := make([]op, len(c.parts))
 	var failure error
+	applied := false
 	for i, p := range c.parts {
 		results[i].reply = p.next()
 		failure = cmp.Or(failure, results[i].reply.err())
+		applied = applied || c.writes && !results[i].reply.isError()
 	}
 	switch {
+	case failure != nil && applied:
+		s.out.Write(errorReply(withoutRedirection(partlyApplied(failure).Error())))
 	case failure != nil:
 		s.out.Write(errorReply(withoutRedirection(failure.Error())))
 	case c.split == nil:

@@ -5,6 +5,7 @@ import (
 
 	"github.com/cairndb/cairn/server/command"
 	"github.com/cairndb/cairn/server/command/arg"
+	"github.com/cairndb/cairn/server/resp"
 )
 
 // docs/internals/proxy.md describes the protocol between "cairn proxy" and a node.
@@ -28,11 +29,30 @@ var proxyCommands = []*command.Command{{
 			Args:    []arg.Doc{arg.String("ip"), arg.String("ticket")},
 		},
 		{
+			Name: "cairn.proxy|check", Arity: -4, Flags: proxyFlags &^ command.Fast, Run: proxyCheck,
+			Categories: []string{"connection"}, Group: "connection", Since: "1.0.0", Complexity: "O(N) where N is the number of arguments",
+			Summary: "Verifies that the user may run the commands that the proxy is about to split.",
+			Args:    []arg.Doc{arg.Block("request", arg.Integer("count"), arg.String("argument").Many()).Many()},
+		},
+		{
 			Name: "cairn.proxy|confine", Arity: 3, Flags: proxyFlags, Run: proxyConfine,
 			Categories: []string{"connection"}, Group: "connection", Since: "1.0.0",
 			Complexity: "O(N) where N is the number of the user's key patterns",
 			Summary:    "Verifies that the user can access only keys with a prefix, and confines the connection to them.",
 			Args:       []arg.Doc{arg.String("prefix")},
+		},
+		{
+			Name: "cairn.proxy|mayflush", Arity: 3, Flags: proxyFlags&^(command.Fast|command.Loading) | command.Slow, Run: proxyMayFlush,
+			Categories: []string{"connection"}, Group: "connection", Since: "1.0.0",
+			Complexity: "O(N) where N is the number of keys in the slots of the protected prefixes",
+			Summary:    "Verifies that FLUSHDB or FLUSHALL would not be denied.",
+			Args:       []arg.Doc{arg.String("command")},
+		},
+		{
+			Name: "cairn.proxy|protect", Arity: -3, Flags: proxyFlags, Run: proxyProtect,
+			Categories: []string{"connection"}, Group: "connection", Since: "1.0.0", Complexity: "O(N) where N is the number of prefixes",
+			Summary: "Denies the connection's flushes while keys with the prefixes exist.",
+			Args:    []arg.Doc{arg.String("prefix").Many()},
 		},
 		{
 			Name: "cairn.proxy|sync", Arity: 2, Flags: proxyFlags | command.AllowSubscribed, Run: proxySync,
@@ -56,10 +76,64 @@ func proxyAllowed(c *command.Ctx) {
 	}
 	args := make([][]byte, max(cmd.Arity, -cmd.Arity)) // the check relies on the arity
 	args[0] = c.Args[2]
-	if text := c.ACLError(c.Node, cmd, args); text != "" {
+	if text := c.EmulationError(c.Node, cmd, args); text != "" {
 		c.Out.Error(text)
 		return
 	}
+	c.Out.OK()
+}
+
+// proxyCheck replies with 1 if the commands would also be allowed with any other arguments.
+func proxyCheck(c *command.Ctx) {
+	unrestricted := true
+	for rest := c.Args[2:]; len(rest) > 0; {
+		n, ok := resp.ParseInt(rest[0])
+		if !ok || n < 1 || n >= int64(len(rest)) {
+			c.SyntaxError()
+			return
+		}
+		args := rest[1 : 1+n]
+		cmd, _ := c.Table().Lookup(args)
+		if cmd == nil || !cmd.ArityOK(len(args)) {
+			c.Out.Error("ERR unknown command or wrong number of arguments for '" + command.Excerpt(args[0]) + "'")
+			return
+		}
+		if text := c.ACLError(c.Node, cmd, args); text != "" {
+			c.Out.Error(text)
+			return
+		}
+		unrestricted, rest = unrestricted && c.MayRunOnAnyKeys(cmd), rest[1+n:]
+	}
+	c.ReplyBool(unrestricted)
+}
+
+func proxyMayFlush(c *command.Ctx) {
+	cmd, db := c.Table().Find(c.Args[2]), c.DB
+	switch {
+	case cmd != nil && cmd.Name == "flushall":
+		db = command.AllDatabases
+	case cmd == nil || cmd.Name != "flushdb":
+		c.SyntaxError()
+		return
+	}
+	if text := c.ACLError(c.Node, cmd, c.Args[2:]); text != "" {
+		c.Out.Error(text)
+	} else if c.MayFlush(db) {
+		c.Out.OK()
+	}
+}
+
+func proxyProtect(c *command.Ctx) {
+	const maxBytes, argBytes = 1 << 20, 24 // the connection keeps them
+	size := 0
+	for _, prefix := range c.Args[2:] {
+		size += len(prefix) + argBytes
+	}
+	if size > maxBytes {
+		c.Out.Error("ERR too many prefixes")
+		return
+	}
+	c.Protect(c.Args[2:])
 	c.Out.OK()
 }
 

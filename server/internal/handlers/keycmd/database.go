@@ -24,13 +24,13 @@ func flushMode(c *command.Ctx) bool {
 }
 
 func flushall(c *command.Ctx) {
-	if flushMode(c) {
+	if flushMode(c) && c.MayFlush(command.AllDatabases) {
 		c.ReplyOK(c.Txn.FlushAll())
 	}
 }
 
 func flushdb(c *command.Ctx) {
-	if flushMode(c) {
+	if flushMode(c) && c.MayFlush(c.DB) {
 		c.ReplyOK(c.Txn.FlushDB(c.DB))
 	}
 }
@@ -55,5 +55,7 @@ func swapdb(c *command.Ctx) {
 			return
 		}
 	}
-	c.ReplyOK(c.Txn.SwapDB(db[0], db[1]))
+	if c.MayFlush(db[0]) && c.MayFlush(db[1]) {
+		c.ReplyOK(c.Txn.SwapDB(db[0], db[1]))
+	}
 }

@@ -19,7 +19,8 @@ func TestScriptErrorIsNotRetried(t *testing.T) {
 		{[]string{"TRYAGAIN rate limit"}, 1},
 		{[]string{"LOADING the cart"}, 1},
 		{[]string{resp.ErrSlotMoving + " script: on @user_script:1."}, 1},
-		{[]string{resp.ErrTryAgain, resp.ErrLoading, "CLUSTERDOWN in the script"}, 3},
+		{[]string{resp.ErrTryAgain, resp.ErrLoading, "CLUSTERDOWN in the script"}, 1},
+		{[]string{"MOVED 1 " + target.Addr()}, 1},
 	} {
 		key := fmt.Sprint("attempts", i)
 		err := loadRecords(t, target, func(yield func([]string) error) error {
