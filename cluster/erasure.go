@@ -105,7 +105,7 @@ func (m *membership) depart(ctx context.Context, to slotmap.NodeID, propose func
 		grants := m.table.Grants()
 		from, err := m.confirmErasure(ctx, to, policy.Departure)
 		if err == nil {
-			err = propose(from)
+			err = m.leaveWithoutCopy(func() error { return propose(from) })
 		}
 		if !stale(err) || grants == nil {
 			return err
@@ -114,6 +114,21 @@ func (m *membership) depart(ctx context.Context, to slotmap.NodeID, propose func
 			return err
 		}
 	}
+}
+
+// leaveWithoutCopy runs the proposal that follows confirmErasure. A node that is moved in any other
+// way saves a rollback file before it erases its data.
+func (m *membership) leaveWithoutCopy(propose func() error) error {
+	rep, ok := m.role.Replicator().(interface{ ReleaseCopy() (undo func()) })
+	if !ok {
+		return propose()
+	}
+	undo := rep.ReleaseCopy()
+	err := propose()
+	if err != nil {
+		undo()
+	}
+	return err
 }
 
 // moveRequest returns the request that makes a node a replica in the shard to. Unless from is nil,

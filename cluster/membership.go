@@ -52,7 +52,10 @@ func (m *membership) adopt(ctx context.Context, self slotmap.NodeID, a *topology
 		m.log.Info("cluster: not migrating this replica to an orphaned primary", "err", err)
 		return nil
 	}
-	_, err := m.group.Propose(ctx, moveRequest(self, a.From, a.To))
+	err := m.leaveWithoutCopy(func() error {
+		_, err := m.group.Propose(ctx, moveRequest(self, a.From, a.To))
+		return err
+	})
 	if stale(err) {
 		return nil // another replica was first, or the shard is no longer orphaned
 	}

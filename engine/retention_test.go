@@ -111,6 +111,16 @@ func TestRetentionByAge(t *testing.T) {
 	r.after(0, second, false)
 }
 
+func TestRetentionIgnoresDowntime(t *testing.T) {
+	r := newRetentionTest(t, false)
+	from := r.write(5)
+	r.must(r.s.Close())
+	r.elapsed.Add(int64(1000 * time.Hour))
+	r.s = openTest(t, "d", r.o)
+	r.after(59*time.Minute, from, true)
+	r.after(time.Minute, from, false)
+}
+
 func TestRetentionAfterClockWasSetBack(t *testing.T) {
 	r := newRetentionTest(t, false)
 	from := r.write(5)

@@ -114,6 +114,7 @@ type Manager struct {
 	acks      Acks
 	outboxes  outboxes
 	pause     pause
+	tail      tail
 	comparing chan struct{} // holds a token during Compare
 
 	roleMu         wake.Mutex

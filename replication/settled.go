@@ -41,7 +41,8 @@ func (m *Manager) settle(store *engine.Store) engine.Offset {
 // and a sync would delay replication. The offset never decreases, not even while a member that has
 // lost data catches up.
 func (m *Manager) saveSettled(store *engine.Store, off engine.Offset) {
-	record := m.settledRecord(store, off)
+	shard, _ := m.shard()
+	record := settledRecord(store, off, shard)
 	s := &m.settled
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -62,18 +63,27 @@ func (m *Manager) saveSettled(store *engine.Store, off engine.Offset) {
 }
 
 // loadSettled returns the settled offset of the store's history, or 0 if it is unknown.
-func (m *Manager) loadSettled(store *engine.Store) (off engine.Offset) {
-	saved, _ := m.readFile(settledFile)
-	if _, err := fmt.Sscanf(saved, "%d", &off); err != nil || saved != m.settledRecord(store, off) {
+func (m *Manager) loadSettled(store *engine.Store) engine.Offset {
+	off, savedIn := m.readSettled(store)
+	if shard, _ := m.shard(); shard != savedIn {
 		return 0
 	}
 	return off
 }
 
+// readSettled is like loadSettled, but also finds the offset of a shard that this node has left.
+func (m *Manager) readSettled(store *engine.Store) (off engine.Offset, shard string) {
+	saved, _ := m.readFile(settledFile)
+	var term string
+	if _, err := fmt.Sscanf(saved, "%d %s %s", &off, &term, &shard); err != nil || saved != settledRecord(store, off, shard) {
+		return 0, ""
+	}
+	return off, shard
+}
+
 // settledRecord returns the contents of settledFile, or "" if the log does not include off.
 // All records are equally long.
-func (m *Manager) settledRecord(store *engine.Store, off engine.Offset) string {
-	shard, _ := m.shard()
+func settledRecord(store *engine.Store, off engine.Offset, shard string) string {
 	term := ""
 	for _, t := range store.Log().Terms() {
 		if t.Start < off {

@@ -278,6 +278,11 @@ func createDir(fs vfs.FS, dir string) error {
 // adopt initializes the log from the results of recovery.
 func (l *Log) adopt(r *recovery) {
 	now, age := l.o.Now(), time.Duration(math.MaxInt64)
+	// Downtime does not age a segment: a former primary needs its log to save a rollback.
+	lastSeen := now.UnixMilli()
+	if r.last >= 0 {
+		lastSeen = min(lastSeen, r.segs[r.last].header.wall)
+	}
 	for i := range r.segs[:r.last+1] {
 		f := &r.segs[i]
 		used := int64(r.end - f.start)
@@ -285,7 +290,7 @@ func (l *Log) adopt(r *recovery) {
 			used = int64(r.segs[i+1].start - f.start)
 		}
 		// If the clock was set back, a header may be older than its predecessor, or in the future.
-		age = max(min(age, now.Sub(time.UnixMilli(f.header.wall))), 0)
+		age = max(min(age, time.Duration(lastSeen-f.header.wall)*time.Millisecond), 0)
 		l.segs = append(l.segs, &segment{
 			start: f.start, name: segmentName(f.start), began: now.Add(-age),
 			reserved: used, nameSynced: true, sealed: true, foreign: f.header.foreign,

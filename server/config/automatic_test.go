@@ -14,13 +14,13 @@ func TestDerive(t *testing.T) {
 		usage Usage
 		want  string
 	}{
-		{nil, Usage{}, "256mb 16gb 16gb 100mb 16mb"},
-		{nil, Usage{Disk: 252e9, Free: 20e9, Data: 2e9, Keys: 2e7}, "256mb 32gb 32gb 100mb 16mb"},
-		{nil, Usage{Disk: 2e12, Free: 1e9}, "256mb 256gb 256gb 100mb 16mb"},
-		{nil, Usage{Disk: 2e12, Free: 1e12, Data: 1e12, Keys: 94e8}, "2gb 256gb 256gb 100mb 32mb"},
-		{nil, Usage{Disk: 2e12}, "2gb 256gb 256gb 100mb 16mb"},
-		{nil, Usage{Disk: 32 << 40, Free: 16 << 40, Data: 16 << 40, Keys: 1e10}, "16gb 8192gb 8192gb 800mb 128mb"},
-		{[][2]string{{"free-space-reserve", "256mb"}, {"backup-max-held", "0"}}, Usage{Disk: 2e12, Free: 1e12}, "256mb 256gb 0 100mb 16mb"},
+		{nil, Usage{}, "256mb 16gb 100mb 16mb"},
+		{nil, Usage{Disk: 252e9, Free: 20e9, Data: 2e9, Keys: 2e7}, "256mb 32gb 100mb 16mb"},
+		{nil, Usage{Disk: 2e12, Free: 1e9}, "256mb 256gb 100mb 16mb"},
+		{nil, Usage{Disk: 2e12, Free: 1e12, Data: 1e12, Keys: 94e8}, "2gb 256gb 100mb 32mb"},
+		{nil, Usage{Disk: 2e12}, "2gb 256gb 100mb 16mb"},
+		{nil, Usage{Disk: 32 << 40, Free: 16 << 40, Data: 16 << 40, Keys: 1e10}, "16gb 8192gb 800mb 128mb"},
+		{[][2]string{{"free-space-reserve", "256mb"}, {"backup-max-bandwidth", "0"}}, Usage{Disk: 2e12, Free: 1e12}, "256mb 256gb 0 16mb"},
 	} {
 		if err := c.Set(step.set); err != nil {
 			t.Fatal(err)
@@ -29,7 +29,7 @@ func TestDerive(t *testing.T) {
 			t.Fatal(err)
 		}
 		var sizes []string
-		for _, n := range []int64{c.FreeSpaceReserve(), c.ReplMaxHeld(), c.BackupMaxHeld(), c.BackupMaxBandwidth(), c.ScrubMaxBandwidth()} {
+		for _, n := range []int64{c.FreeSpaceReserve(), c.ReplMaxHeld(), c.BackupMaxBandwidth(), c.ScrubMaxBandwidth()} {
 			sizes = append(sizes, formatSize(n))
 		}
 		if got := strings.Join(sizes, " "); got != step.want {
@@ -39,7 +39,7 @@ func TestDerive(t *testing.T) {
 	if got := c.Get([]string{"replication-max-held"})[0][1]; got != "274877906944" {
 		t.Errorf("CONFIG GET returns %s", got)
 	}
-	if got := rewrittenText(t, c, ""); got != "\n"+rewriteSignature+"\nfree-space-reserve 256mb\nbackup-max-held 0\n" {
+	if got := rewrittenText(t, c, ""); got != "\n"+rewriteSignature+"\nfree-space-reserve 256mb\nbackup-max-bandwidth 0\n" {
 		t.Errorf("CONFIG REWRITE must save exactly the explicit values, got %q", got)
 	}
 }

@@ -20,7 +20,7 @@ var backupDirectives = []*Directive{
 		doc(topicBackup, "The interval between snapshots, in hours"),
 	number("backup-keep", "30", 1, 365*100, Hot|CairnOnly).
 		doc(topicBackup, "The retention period for point-in-time recovery, in days"),
-	memory("backup-max-held", "16gb", 0, maxLong, Hot|CairnOnly).derived(heldLogFor).
+	memory("backup-max-held", "0", 0, maxLong, Hot|CairnOnly).
 		doc(topicBackup, "The maximum log to retain while the storage is unreachable. 0 means unlimited"),
 	memory("backup-max-bandwidth", "100mb", 0, maxLong, Hot|CairnOnly).derived(backupBandwidthFor).
 		doc(topicBackup, "Bytes per second for reading and uploading snapshots. 0 means unlimited"),

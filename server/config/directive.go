@@ -260,6 +260,9 @@ func (d *Directive) parseEnum(s string) (value, error) {
 	return value{text: words[i], num: int64(i)}, nil
 }
 
+// unlimited is the default of a size for which 0 has another meaning. It stands for the maximum.
+const unlimited = "unlimited"
+
 func (d *Directive) parseMemory(s string) (value, error) {
 	if p, ok := strings.CutSuffix(s, "%"); ok && d.Flags&Percent != 0 {
 		if n, ok := parseInt(p); ok && n >= 0 {
@@ -270,6 +273,9 @@ func (d *Directive) parseMemory(s string) (value, error) {
 			v.text = p + "%"
 			return v, err
 		}
+	}
+	if s == unlimited && d.Default == unlimited {
+		return d.bounded(d.Max)
 	}
 	n, ok := parseSize(s)
 	if !ok && d.Flags&CairnOnly != 0 {

@@ -8,7 +8,7 @@ var (
 )
 
 // RollbackLimits returns the maximum total size of the rollback files in bytes, and their maximum
-// age. An age of 0 is unlimited.
+// age. A size of math.MaxInt64 and an age of 0 are unlimited.
 func (c *Config) RollbackLimits() (maxBytes int64, maxAge time.Duration) {
 	return rollbackMaxSize.of(c), seconds(rollbackMaxAge.of(c))
 }

@@ -347,9 +347,9 @@ var replication = []*Directive{
 		doc(topicReplication, "Compress the replication stream. `auto`: only for replicas on other machines"),
 	memory("replication-max-held", "16gb", 0, maxLong, Hot|CairnOnly).derived(heldLogFor).
 		doc(topicReplication, "The maximum amount of log to retain for a lagging replica. 0 means unlimited"),
-	memory("rollback-max-size", "1gb", 0, maxLong, Hot|CairnOnly).
+	memory("rollback-max-size", unlimited, 0, maxLong, Hot|CairnOnly).
 		doc(topicReplication, "Disk space for saving the writes that a rollback discards. 0 only counts them"),
-	number("rollback-max-age", "604800", 0, maxInt, Hot|CairnOnly).
+	number("rollback-max-age", "0", 0, maxInt, Hot|CairnOnly).
 		doc(topicReplication, "Seconds to keep and report the files of a rollback. 0 means unlimited"),
 	choice("propagation-error-behavior", "ignore", "ignore panic panic-on-replicas", Hot|Ignored),
 }

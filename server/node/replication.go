@@ -59,6 +59,8 @@ func newReplication(n *Node) *Replication {
 	}, r.settings())
 	if n.Cluster == nil {
 		n.Hub.Forward = r.forward
+	} else {
+		r.guardTail()
 	}
 	n.Config.OnChange(replicationSettings, func() error {
 		r.SetSettings(r.settings())

@@ -68,14 +68,18 @@ func brokenSlots(t *testing.T, a, b *testnode.Node) []brokenSlot {
 		migrating(slot)
 		migrateTo(t, a, b, names)
 	}
+	// Without a mark on the source, nothing returns the keys.
+	strand := func(slot string, names []string) {
+		t.Helper()
+		importing(slot)
+		migrateTo(t, a, b, names[:fixKeys/2])
+	}
 	all := []brokenSlot{
 		{"migrating only", 10, func(slot string, _ []string) { migrating(slot) }, "Fixing open slot 10"},
 		{"importing only", 11, func(slot string, _ []string) { importing(slot) }, "Fixing open slot 11"},
-		{"half moved", 12, func(slot string, names []string) { move(slot, names[:fixKeys/2]) }, "Fixing open slot 12"},
-		{"half moved, and the source has forgotten", 13, func(slot string, names []string) {
-			move(slot, names[:fixKeys/2])
-			stable(a, slot)
-		}, "Moving all the"},
+		{"a third moved", 12, func(slot string, names []string) { move(slot, names[:fixKeys/3]) }, "Fixing open slot 12"},
+		{"two thirds moved", 17, func(slot string, names []string) { move(slot, names[fixKeys/3:]) }, "Fixing open slot 17"},
+		{"half moved, and the source has no mark", 13, strand, "Moving all the"},
 		{"all moved, and the end is missing", 14, move, "Fixing open slot 14"},
 	}
 	if !soak.Enabled {
@@ -84,8 +88,7 @@ func brokenSlots(t *testing.T, a, b *testnode.Node) []brokenSlot {
 	// To detect this case, redis-cli needs a round trip for each slot and node.
 	return append(all,
 		brokenSlot{"keys on several nodes", 16, func(slot string, names []string) {
-			move(slot, names[:fixKeys/2])
-			stable(a, slot)
+			strand(slot, names)
 			stable(b, slot)
 		}, "[WARNING] Slot 16 has 2 owners"})
 }

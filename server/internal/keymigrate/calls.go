@@ -1,6 +1,7 @@
 package keymigrate
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -12,35 +13,49 @@ import (
 
 // request is a call, in JSON, between the two primaries of a migration. Calls use the cluster bus,
 // because a new primary does not have the credentials that MIGRATE was given. The response is a
-// number, which is 0 except for opFence.
+// number unless the operation names another result.
 type request struct {
 	Op    string
 	Slot  uint16
-	Token uint64   `json:",omitempty"`
-	Names [][]byte `json:",omitempty"`
+	Token uint64          `json:",omitempty"`
+	Names [][]byte        `json:",omitempty"`
+	Keys  []copiedKey     `json:",omitempty"`
+	To    slotmap.NodeID  `json:",omitempty"` // the future owner, if it is not the sender
+	Slots []slotmap.Range `json:",omitempty"`
 }
 
 const (
 	opFence   = "fence"   // to the target: reject the transfers begun so far, and return a token
 	opErase   = "erase"   // to the target: delete keys
 	opSync    = "sync"    // to the target: sync the deletions
+	opClose   = "close"   // to the target: stop importing, and return the names of some keys
+	opCopy    = "copy"    // to the target: store keys on the source
+	opStore   = "store"   // to either side: store keys
 	opRelease = "release" // to the source: confirm that the slot may change owner
+	opReturn  = "return"  // to the source: take some keys back, and return whether none were left
+	opSend    = "send"    // to the source: migrate some keys, and return whether none were left
+	opFind    = "find"    // to any primary: return the ranges among Slots in which it has keys
 )
 
 var errRequest = errors.New("invalid key migration request")
 
 func (m *Manager) call(term context.Context, to *cluster.Node, r *request) (token uint64, err error) {
+	err = m.ask(term, to, r, &token)
+	return token, err
+}
+
+// ask makes a call, and decodes its response into result.
+func (m *Manager) ask(term context.Context, to *cluster.Node, r *request, result any) error {
 	ctx, cancel := m.during(term, stepTimeout)
 	defer cancel()
 	b, err := json.Marshal(r)
 	if err = errors.Join(err, ctx.Err()); err != nil {
-		return 0, err
+		return err
 	}
 	if b, err = m.o.Cluster.CallKeyMigration(ctx, to.ID, b); err != nil {
-		return 0, fmt.Errorf("node %s: %w", to.Endpoint(to.Port == 0), err)
+		return fmt.Errorf("node %s: %w", to.Endpoint(to.Port == 0), err)
 	}
-	err = json.Unmarshal(b, &token)
-	return token, err
+	return json.Unmarshal(b, result)
 }
 
 // serve answers a call from another node.
@@ -53,19 +68,39 @@ func (m *Manager) serve(from slotmap.NodeID, b []byte) ([]byte, error) {
 		return nil, errNotPrimary
 	}
 	defer m.tasks.Done()
-	token, err := uint64(0), errRequest
-	switch r.Op {
-	case opFence:
-		token, err = m.raiseFence(from, r.Slot)
-	case opErase:
-		err = m.erase(from, &r)
-	case opSync:
-		err = m.syncErased(from, &r)
-	case opRelease:
-		err = m.release(r.Slot)
-	}
+	result, err := m.perform(from, &r)
 	if err != nil {
 		return nil, err
 	}
-	return json.Marshal(token)
+	return json.Marshal(result)
+}
+
+func (m *Manager) perform(from slotmap.NodeID, r *request) (any, error) {
+	switch r.Op {
+	case opFence:
+		return m.raiseFence(from, r.Slot)
+	case opErase:
+		return 0, m.erase(from, r)
+	case opSync:
+		return 0, m.syncErased(from, r)
+	case opClose:
+		return m.closeImport(from, r.Slot)
+	case opCopy:
+		owner := m.o.Cluster.View().Owner(r.Slot)
+		if owner == nil || owner.ID != from {
+			return 0, errNotOwner
+		}
+		return 0, m.copyKeys(m.o.Host.PrimaryTerm(), owner, r)
+	case opStore:
+		return 0, m.storeKeys(from, r)
+	case opRelease:
+		return 0, m.serveRelease(r.Slot, cmp.Or(r.To, from))
+	case opReturn:
+		return m.serveReturn(from, r.Slot)
+	case opSend:
+		return m.serveSend(from, r.Slot)
+	case opFind:
+		return m.findKeys(r.Slots)
+	}
+	return 0, errRequest
 }

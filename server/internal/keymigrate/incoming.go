@@ -104,31 +104,36 @@ func (m *Manager) checkToken(slot uint16, token uint64) (context.Context, error)
 
 // erase deletes the local copies of keys that the slot's owner serves.
 func (m *Manager) erase(from slotmap.NodeID, r *request) error {
-	ctx, cancel := context.WithTimeout(m.ctx, stepTimeout/2)
-	defer cancel()
-	return m.o.Host.WithStore(func(store *engine.Store) error {
-		if err := store.AdmitDelete(ctx); err != nil {
-			return err
-		}
-		txn := store.NewTxn()
-		defer txn.Discard()
-		txn.Lock([]uint16{r.Slot}, true)
+	return m.deleteKeys(r.Slot, r.Names, func(store *engine.Store) error {
 		if _, err := m.checkToken(r.Slot, r.Token); err != nil {
 			return err
 		}
-		switch err := m.checkSource(from, r.Slot); {
-		case err != nil:
+		if err := m.checkSource(from, r.Slot); err != nil || !store.IsImporting(r.Slot) {
 			return err
-		case store.IsImporting(r.Slot): // by CLUSTER MIGRATESLOTS
-			return errRevoked
-		case m.o.Host.WritesPaused():
+		}
+		return errRevoked // by CLUSTER MIGRATESLOTS
+	})
+}
+
+// deleteKeys deletes keys if check, which runs under the slot's lock, returns nil.
+func (m *Manager) deleteKeys(slot uint16, names [][]byte, check func(*engine.Store) error) error {
+	ctx, cancel := context.WithTimeout(m.ctx, stepTimeout/2)
+	defer cancel()
+	if err := m.o.Host.WithStore(func(store *engine.Store) error { return store.AdmitDelete(ctx) }); err != nil {
+		return err
+	}
+	return m.withSlot(slot, true, func(store *engine.Store, txn *engine.Txn) error {
+		if err := check(store); err != nil {
+			return err
+		}
+		if m.o.Host.WritesPaused() {
 			return errPaused
 		}
-		for _, name := range r.Names {
-			if keys.Slot(name) != r.Slot {
+		for _, name := range names {
+			if keys.Slot(name) != slot {
 				return errRequest
 			}
-			if _, err := txn.Delete(engine.Key{Slot: r.Slot, DB: store.DB(0), Name: name}); err != nil {
+			if _, err := txn.Delete(keyIn(store, slot, name)); err != nil {
 				return err
 			}
 		}

@@ -42,8 +42,8 @@ func (m *Manager) lockSlot(slot uint16) *outgoingSlot {
 	return s
 }
 
-// OpenSlot must be called before a slot is marked MIGRATING. It fails if a replica is down.
-func (m *Manager) OpenSlot(slot uint16) error {
+// openSlot must be called before a slot is marked MIGRATING. It fails if a replica is down.
+func (m *Manager) openSlot(slot uint16) error {
 	if m.targetOf(slot) != nil || !m.o.Cluster.View().Owns(slot) {
 		return nil
 	}

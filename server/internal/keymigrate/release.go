@@ -4,48 +4,189 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
+	"iter"
 
 	"github.com/cairndb/cairn/cluster"
 	"github.com/cairndb/cairn/cluster/slotmap"
 	"github.com/cairndb/cairn/engine"
+	"github.com/cairndb/cairn/engine/wake"
 )
 
 var errKeysLeft = errors.New("it still holds keys for this hash slot; migrate them first")
 
-// CheckAssign returns an error if SETSLOT NODE would complete a migration too early. The store must
-// not be pinned.
-func (m *Manager) CheckAssign(slot uint16, to slotmap.NodeID) error {
+// A slot changes owner only if no other shard has keys in it. The methods in this file block, and
+// the store must not be pinned.
+
+// Assign implements SETSLOT NODE.
+func (m *Manager) Assign(slot uint16, to slotmap.NodeID) error {
 	view := m.o.Cluster.View()
+	if err := m.checkAssign(view, slot, to); err != nil {
+		return err
+	}
+	// Naming the current owner cancels a migration. No grant follows that would clear the marks on
+	// the replicas.
 	owner := view.Owner(slot)
+	cancels := (view.Migrating(slot) != nil || view.Importing(slot)) && owner != nil && owner.ID == to
+	if err := m.assign(slot, to); err != nil || !cancels {
+		return err
+	}
+	return m.syncMarks(cluster.LiveReplicas)
+}
+
+func (m *Manager) assign(slot uint16, to slotmap.NodeID) error {
+	return m.o.Cluster.Assign(slot, string(to), func(fn func(keys int64) error) error {
+		return m.withSlot(slot, true, func(*engine.Store, *engine.Txn) error {
+			left, err := m.o.Host.KeysLeft(slot)
+			if err != nil {
+				return err
+			}
+			return fn(left)
+		})
+	})
+}
+
+// checkAssign returns an error if assigning a slot would hide keys on another node.
+func (m *Manager) checkAssign(view *cluster.View, slot uint16, to slotmap.NodeID) error {
+	owner, next, target := view.Owner(slot), view.Node(to), m.targetOf(slot)
 	switch {
-	case owner == nil || owner.ID == to:
-	case owner.Myself && view.Migrating(slot) != nil:
+	case next == nil || next.Primary != "": // Cluster.Assign rejects it
+	case owner == nil:
+		return m.checkUnassigned(setOf(slot), next)
+	case target != nil && target.ID != to:
+		return m.leaveTarget(slot)
+	case target != nil:
 		// Cluster.Assign rejects a slot that has keys, and accepts one that has just been granted.
 		if err := m.release(slot); !errors.Is(err, errKeysLeft) && m.o.Cluster.View().Owns(slot) {
 			return err
 		}
-	case to == view.Self().ID && view.Importing(slot) && !shardFailed(view, owner):
-		return m.requestRelease(slot, owner)
+	case !owner.Myself && owner.ID != to && (next.Myself || view.Importing(slot)):
+		return m.requestRelease(slot, owner, to)
 	}
 	return nil
 }
 
-// shardFailed reports whether a primary and all its replicas have failed. An operator may take
-// slots from such a shard.
-func shardFailed(view *cluster.View, primary *cluster.Node) bool {
-	return primary.Fail && !slices.ContainsFunc(view.Replicas(primary.ID), func(n *cluster.Node) bool { return !n.Fail })
+// AddSlots implements ADDSLOTS.
+func (m *Manager) AddSlots(set *slotmap.Set) error {
+	if self := m.o.Cluster.View().Self(); self.Primary == "" {
+		if err := m.checkUnassigned(set, self); err != nil {
+			return err
+		}
+	}
+	return m.o.Cluster.AddSlots(set)
 }
 
-func (m *Manager) requestRelease(slot uint16, owner *cluster.Node) error {
-	_, err := m.call(m.ctx, owner, &request{Op: opRelease, Slot: slot})
+// DelSlots implements DELSLOTS. If taking is set, this node is about to add the slots, as in the
+// transaction of redis-cli --cluster fix, and first receives their keys.
+func (m *Manager) DelSlots(set *slotmap.Set, taking bool) error {
+	mayTake := taking && m.o.Cluster.Formed() && m.o.Cluster.View().Self().Primary == ""
+	for slot := range eachSlot(set.Ranges()) {
+		err := m.leaveTarget(slot)
+		if owner := m.o.Cluster.View().Owner(slot); err == nil && mayTake && owner != nil && !owner.Myself {
+			err = m.takeOver(slot, owner)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return m.o.Cluster.DelSlots(set, taking)
+}
+
+// checkUnassigned returns an error unless next is the node that has the keys of some unassigned
+// slots. Before the Raft group has formed, nodes claim their slots without knowing each other.
+func (m *Manager) checkUnassigned(set *slotmap.Set, next *cluster.Node) error {
+	if !m.o.Cluster.Formed() {
+		return nil
+	}
+	own, err := m.keysOn(next, set)
+	if err != nil {
+		return err
+	}
+	empty := *set
+	for slot := range eachSlot(own) {
+		empty.Del(slot)
+	}
+	for _, n := range m.o.Cluster.View().Nodes() {
+		if n.ID == next.ID || n.Primary != "" || empty.Len() == 0 {
+			continue
+		}
+		if found, err := m.keysOn(n, &empty); err != nil {
+			return err
+		} else if len(found) > 0 {
+			return refuse("Node %s has keys in slot %d: assign the slot to that node, or delete them there with CLUSTER TRIMSLOTS",
+				n.Endpoint(n.Port == 0), found[0].First)
+		}
+	}
+	return nil
+}
+
+// keysOn returns the slots of a set in which a primary has keys. It retries while the node may only
+// be starting or joining.
+func (m *Manager) keysOn(n *cluster.Node, set *slotmap.Set) (found []slotmap.Range, err error) {
+	if n.Myself {
+		return m.findKeys(set.Ranges())
+	}
+	ctx, cancel := context.WithTimeout(m.ctx, stepTimeout/2)
+	defer cancel()
+	for {
+		if err = m.ask(ctx, n, &request{Op: opFind, Slots: set.Ranges()}, &found); err == nil {
+			return found, nil
+		}
+		if n.Fail || wake.Sleep(ctx, minEraseBackoff) != nil {
+			return nil, refuse("Nothing was changed, because another primary may have keys in the slots: %v. %s", err, acceptLoss)
+		}
+	}
+}
+
+// findKeys returns the slots among some unassigned ones in which this node has keys.
+func (m *Manager) findKeys(ranges []slotmap.Range) ([]slotmap.Range, error) {
+	var found slotmap.Set
+	for slot := range eachSlot(ranges) {
+		if left, err := m.strayKeys(slot); err != nil {
+			return nil, err
+		} else if left > 0 {
+			found.Add(slot)
+		}
+	}
+	return found.Ranges(), nil
+}
+
+func eachSlot(ranges []slotmap.Range) iter.Seq[uint16] {
+	return func(yield func(uint16) bool) {
+		for _, r := range ranges {
+			for slot := r.First; slot <= r.Last && slot < slotmap.Slots; slot++ {
+				if !yield(slot) {
+					return
+				}
+			}
+		}
+	}
+}
+
+func (m *Manager) requestRelease(slot uint16, owner *cluster.Node, to slotmap.NodeID) error {
+	_, err := m.call(m.ctx, owner, &request{Op: opRelease, Slot: slot, To: to})
 	switch {
 	case err == nil:
 		return nil
+	case owner.Fail:
+		return refuse("The source has not released slot %d: %v. %s", slot, err, acceptLoss)
 	case errors.Is(err, context.DeadlineExceeded): // not a Rejection, which would be retried
 		return fmt.Errorf("the source has not released slot %d: %w", slot, err)
 	}
 	return cluster.Rejection(fmt.Sprintf("The source has not released slot %d: %v", slot, err))
+}
+
+// serveRelease returns nil if a slot of this node may be granted to another.
+func (m *Manager) serveRelease(slot uint16, to slotmap.NodeID) error {
+	if err := m.release(slot); err != nil {
+		return err
+	}
+	switch target := m.targetOf(slot); {
+	case target == nil: // a client could still create a key, so this node must request the grant
+		return m.assign(slot, to)
+	case target.ID != to:
+		return fmt.Errorf("it is migrating the slot to node %s", target.ID)
+	}
+	return nil
 }
 
 // release returns nil if this node has no keys in a slot, and no failover can bring any back.
@@ -63,10 +204,7 @@ func (m *Manager) release(slot uint16) error {
 	case !m.o.Cluster.View().Owns(slot):
 		return errNotOwner
 	}
-	err := m.o.Host.WithStore(func(store *engine.Store) error {
-		txn := store.NewTxn()
-		defer txn.Discard()
-		txn.Lock([]uint16{slot}, true)
+	err := m.withSlot(slot, true, func(*engine.Store, *engine.Txn) error {
 		left, err := m.o.Host.KeysLeft(slot)
 		if err == nil && left > 0 {
 			return errKeysLeft

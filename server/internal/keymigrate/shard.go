@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/cairndb/cairn/cluster"
+	"github.com/cairndb/cairn/cluster/slotmap"
 	"github.com/cairndb/cairn/engine"
 )
 
@@ -20,6 +21,8 @@ type Host interface {
 	WritesPaused() bool
 	// KeysLeft counts the keys that keep a slot from being given up. The slot must be locked.
 	KeysLeft(slot uint16) (int64, error)
+	// MayMigrate returns an error if the slots must not leave this node.
+	MayMigrate(set *slotmap.Set) error
 }
 
 const (
@@ -54,8 +57,8 @@ func (m *Manager) syncShard(term context.Context, off engine.Offset, scope clust
 	return err
 }
 
-// SyncMarks waits until the SETSLOT marks are synced in this node's shard.
-func (m *Manager) SyncMarks(scope cluster.ReplicaScope) error {
+// syncMarks waits until the SETSLOT marks are synced in this node's shard.
+func (m *Manager) syncMarks(scope cluster.ReplicaScope) error {
 	ctx, cancel := context.WithTimeout(m.ctx, stepTimeout/2)
 	defer cancel()
 	err := m.o.Cluster.SyncMarks(ctx, scope)
@@ -68,13 +71,25 @@ func (m *Manager) SyncMarks(scope cluster.ReplicaScope) error {
 // slotOffset waits for the commands that are writing to a slot. It returns the log offset that
 // covers this term's writes to the slot, and the end of the log.
 func (m *Manager) slotOffset(slot uint16) (last, end engine.Offset, err error) {
-	err = m.o.Host.WithStore(func(store *engine.Store) error {
-		txn := store.NewTxn()
-		defer txn.Discard()
-		txn.Lock([]uint16{slot}, false)
+	err = m.withSlot(slot, false, func(store *engine.Store, txn *engine.Txn) error {
 		end = store.End()
 		last = min(txn.Barrier(), end)
 		return nil
 	})
 	return last, end, err
+}
+
+// withSlot calls fn with the store pinned, in a transaction that has locked a slot.
+func (m *Manager) withSlot(slot uint16, write bool, fn func(*engine.Store, *engine.Txn) error) error {
+	return m.o.Host.WithStore(func(store *engine.Store) error {
+		txn := store.NewTxn()
+		defer txn.Discard()
+		txn.Lock([]uint16{slot}, write)
+		return fn(store, txn)
+	})
+}
+
+// keyIn returns a key of database 0, the only one that migrates key by key.
+func keyIn(store *engine.Store, slot uint16, name []byte) engine.Key {
+	return engine.Key{Slot: slot, DB: store.DB(0), Name: name}
 }

@@ -11,12 +11,15 @@
 //  1. The files are synced before Save returns, and so before the tail is discarded.
 //  2. A rollback is pending, and is not counted, while the log contains its tail. A failed sync
 //     discards nothing, and its retry finds the files by their name.
-//  3. Only cancellation fails Save. A full disk or an unreadable key lowers the saved count.
+//  3. Without a size limit, Save fails unless every readable key fits on the disk. With one, a full
+//     disk only lowers the saved count, as an unreadable key does.
 package rollback
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
+	"math"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -35,7 +38,7 @@ type Options struct {
 	FS  vfs.FS
 	Dir string
 	// Limits returns the maximum size in bytes of all saved keys, and the maximum age of a
-	// rollback. An age of 0 is unlimited.
+	// rollback. A size of math.MaxInt64 and an age of 0 are unlimited.
 	Limits func() (maxBytes int64, maxAge time.Duration)
 	Logger *slog.Logger
 }
@@ -61,6 +64,9 @@ type Manager struct {
 	reports []*report     // oldest first
 	cuts    []*wal.Cut    // see cut.go
 	store   *engine.Store // the last one adopted
+	// tooLarge is the last tail that did not fit, in tooLargeFor bytes.
+	tooLarge    tailID
+	tooLargeFor int64
 }
 
 // Open reads the reports of earlier rollbacks. Call Adopt next.
@@ -118,6 +124,9 @@ func (m *Manager) Save(ctx context.Context, s *engine.Store, from engine.Offset)
 
 // write writes the data files. If the disk rejects them, it retries with less data, down to none.
 func (m *Manager) write(ctx context.Context, s *engine.Store, id tailID) (*report, error) {
+	if maxBytes, _ := m.o.Limits(); maxBytes == math.MaxInt64 {
+		return m.writeAll(ctx, s, id)
+	}
 	for limit := m.limit(s); ; {
 		w := newSaver(ctx, s, m.dir, id, limit)
 		err := w.run()
@@ -133,6 +142,31 @@ func (m *Manager) write(ctx context.Context, s *engine.Store, id tailID) (*repor
 		limit = min(limit, w.size()) / 4
 		m.o.Logger.Warn("rollback: failed to write the files; retrying with fewer keys", "limit_bytes", limit, "err", err)
 	}
+}
+
+// writeAll writes the data files, or fails. It repeats the work only if more space is available.
+func (m *Manager) writeAll(ctx context.Context, s *engine.Store, id tailID) (*report, error) {
+	limit := m.limit(s)
+	err := fmt.Errorf("they need more than the %d KiB of spare disk space", limit>>10)
+	if id != m.tooLarge || limit > m.tooLargeFor+m.tooLargeFor/8 {
+		w := newSaver(ctx, s, m.dir, id, limit)
+		switch runErr := w.run(); {
+		case ctx.Err() != nil:
+			return nil, context.Cause(ctx)
+		case runErr != nil:
+			err = runErr
+		case w.oversized > 0:
+			m.tooLarge, m.tooLargeFor = id, limit
+			_ = m.dir.remove(id, dataSuffixes) // the next attempt replaces them otherwise
+		default:
+			if w.firstErr != nil {
+				m.o.Logger.Warn("rollback: failed to read some keys; they will be lost", "err", w.firstErr)
+			}
+			return w.report, nil
+		}
+	}
+	return nil, fmt.Errorf("rollback: failed to save the writes that the primary lacks: %w. "+
+		"Free disk space, or set rollback-max-size to accept their loss", err)
 }
 
 // extend saves a tail again if keys were left out, and much more space is available now. If that

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -32,6 +33,7 @@ type fixture struct {
 	store, next *engine.Store
 	fork        engine.Offset
 	disk        *vfs.MemFS
+	storeDisk   *vfs.MemFS
 	inject      func(errorfs.Op) error
 	maxBytes    int64
 	maxAge      time.Duration
@@ -40,10 +42,11 @@ type fixture struct {
 func newFixture(t *testing.T) *fixture {
 	t.Parallel()
 	f := &fixture{T: t, maxBytes: 1 << 30}
-	for _, s := range []**engine.Store{&f.store, &f.next} {
+	for _, s := range []**engine.Store{&f.next, &f.store} {
 		var err error
+		f.storeDisk = vfs.NewMem()
 		*s, err = engine.Open("/data", engine.Options{
-			FS: vfs.NewMem(), CacheBytes: 1 << 20, RecordCacheBytes: 1 << 20, MemTableBytes: 1 << 20, LogSegmentBytes: 1 << 20, Databases: 4,
+			FS: f.storeDisk, CacheBytes: 1 << 20, RecordCacheBytes: 1 << 20, MemTableBytes: 1 << 20, LogSegmentBytes: 1 << 20, Databases: 4,
 		})
 		f.must(err)
 		(*s).SetLogBacklog(1 << 30)
@@ -370,6 +373,38 @@ func TestSpareBytes(t *testing.T) {
 			t.Errorf("%d bytes are free: got %d, want %d", free, got, want)
 		}
 	}
+}
+
+func TestUnlimitedSaveNeedsAllKeys(t *testing.T) {
+	f := newFixture(t)
+	f.maxBytes = math.MaxInt64
+	f.set("a", 100_000)
+	f.set("b", 100_000)
+	setFree := func(bytes uint64) {
+		f.storeDisk.TestingSetDiskUsage(vfs.DiskUsage{TotalBytes: 1 << 40, AvailBytes: bytes})
+		poll.Until(t, "the store measures the disk", func() bool { free, _ := f.store.DiskSpace(); return free <= bytes && free >= bytes/2 })
+	}
+	wantFailure := func() {
+		t.Helper()
+		if err := f.Save(t.Context(), f.store, f.fork); err == nil || !strings.Contains(err.Error(), "rollback-max-size") {
+			t.Fatalf("got %v, want an error that names the remedy", err)
+		}
+		f.expectFiles(0)
+	}
+	setFree(8 * 150_000)
+	wantFailure()
+	wantFailure()
+	setFree(1 << 39)
+	f.inject = func(op errorfs.Op) error {
+		if op.Kind == errorfs.OpFileWrite {
+			return syscall.ENOSPC
+		}
+		return nil
+	}
+	wantFailure()
+	f.inject = func(errorfs.Op) error { return nil }
+	f.discard()
+	f.expect(1, Counts{2, 2, 0}, "a", "b")
 }
 
 func TestLimits(t *testing.T) {

@@ -391,7 +391,7 @@ var replication = []Difference{
 	{
 		Name:     "SETSLOT on the target",
 		Commands: "cluster|setslot",
-		Cairn:    "`CLUSTER SETSLOT … NODE` is rejected if the slot is being imported from a shard that still has keys in it, does not respond, or no longer owns it.",
+		Cairn:    "`CLUSTER SETSLOT … NODE` and `ADDSLOTS` are rejected if another shard has keys in the slot, or does not respond. `SETSLOT … STABLE` first returns the migrated keys.",
 		Note:     "The remaining keys would become unreachable.",
 	},
 	{

@@ -50,42 +50,24 @@ func clusterGetKeys(c *command.Ctx) {
 	}
 }
 
-// withKeyCount returns a function that calls fn with the number of keys in the slot. If slot is
-// nil, fn receives a nonzero number if the node has any keys, and 0 otherwise. The keys are locked
-// during the call, so the number remains valid while fn changes their owner. The returned function
-// does not access c.
-func withKeyCount(c *command.Ctx, slot *uint16) func(func(keys int64) error) error {
-	n := c.Node
+// withKeyCount returns a function that calls fn with a nonzero number if the node has any keys, and
+// with 0 otherwise. The keys are locked during the call, so the number remains valid while fn
+// changes their owner.
+func withKeyCount(n *node.Node) func(func(keys int64) error) error {
 	return func(fn func(int64) error) error {
 		n.PinStore()
 		defer n.UnpinStore()
 		txn := n.Store.NewTxn()
 		defer txn.Discard()
-		if slot != nil {
-			txn.Lock([]uint16{*slot}, true)
-		} else {
-			txn.LockWorld()
-		}
-		return countKeys(n, slot, fn)
-	}
-}
-
-func countKeys(n *node.Node, slot *uint16, fn func(keys int64) error) error {
-	if slot == nil {
+		txn.LockWorld()
 		return fn(int64(n.UsedDatabases()))
 	}
-	left, err := n.KeysLeft(*slot)
-	if err != nil {
-		return err
-	}
-	return fn(left)
 }
 
 // errBusy means that the slot is locked.
 var errBusy = errors.New("the slot is in use")
 
-// tryCountKeys counts the keys in a slot like withKeyCount, but fails instead of waiting for the
-// lock.
+// tryCountKeys counts the keys in a slot. It fails instead of waiting for the lock.
 func tryCountKeys(n *node.Node, slot uint16) (int64, error) {
 	txn := n.Store.NewTxn()
 	defer txn.Discard()

@@ -123,17 +123,17 @@ func pickRanges(c *command.Ctx, owned bool, change func(*slotmap.Set) error) {
 	changeClaims(c, ranges, bad, owned, change)
 }
 
-func clusterAddSlots(c *command.Ctx)      { pickSlots(c, false, c.Node.Cluster.AddSlots) }
-func clusterAddSlotsRange(c *command.Ctx) { pickRanges(c, false, c.Node.Cluster.AddSlots) }
+func clusterAddSlots(c *command.Ctx)      { pickSlots(c, false, c.Node.Migrations.AddSlots) }
+func clusterAddSlotsRange(c *command.Ctx) { pickRanges(c, false, c.Node.Migrations.AddSlots) }
 func clusterDelSlots(c *command.Ctx)      { pickSlots(c, true, delSlots(c)) }
 func clusterDelSlotsRange(c *command.Ctx) { pickRanges(c, true, delSlots(c)) }
 
 func delSlots(c *command.Ctx) func(*slotmap.Set) error {
-	cl, inExec := c.Node.Cluster, c.Txn != nil
-	return func(set *slotmap.Set) error { return cl.DelSlots(set, inExec) }
+	m, inExec := c.Node.Migrations, c.Txn != nil
+	return func(set *slotmap.Set) error { return m.DelSlots(set, inExec) }
 }
 
 func clusterFlushSlots(c *command.Ctx) {
-	n, withKeys := c.Node, withKeyCount(c, nil)
+	n, withKeys := c.Node, withKeyCount(c.Node)
 	awaitChange(c, func() error { return n.Cluster.FlushSlots(withKeys) })
 }

@@ -152,8 +152,7 @@ func TestImportKeepsStrayKeys(t *testing.T) {
 		}
 		eventually(t, m.source, "SET", key, "v")
 		do(t, m.target, "CLUSTER", "SETSLOT", "0", "IMPORTING", idOf(t, m.source))
-		do(t, m.source, "CLUSTER", "SETSLOT", "0", "MIGRATING", idOf(t, m.target))
-		do(t, m.source, "MIGRATE", m.target.IP.String(), strconv.Itoa(Port), key, "0", "1000")
+		do(t, m.source, "MIGRATE", m.target.IP.String(), strconv.Itoa(Port), key, "0", "1000") // the source has no mark
 		for _, n := range nodes[:2] {
 			wantTrim(n, "-ERR Slot 0 is served by this node")
 			do(t, n, "CLUSTER", "SETSLOT", "0", "STABLE")
@@ -187,12 +186,16 @@ func TestEmptiedPrimaryKeepsStrayKeys(t *testing.T) {
 	Run(t, func(t *testing.T, s *Sim) {
 		nodes := oneShard(t, s, 1, 2)
 		m := move{nodes[0], nodes[1], 0, 0}
-		eventually(t, m.source, "SET", tagIn(0), "v")
+		eventually(t, m.source, "SET", tagIn(1), "v")
 		m.start(t)
 		awaitState(t, m.source, "success")
-		eventually(t, m.source, "CLUSTER", "SETSLOT", "0", "NODE", idOf(t, m.source))
+		do(t, m.target, "CLUSTER", "SETSLOT", "1", "IMPORTING", idOf(t, m.source))
+		do(t, m.source, "MIGRATE", m.target.IP.String(), strconv.Itoa(Port), tagIn(1), "0", "1000")
+		do(t, m.target, "CLUSTER", "SETSLOT", "1", "STABLE")
+		m.reversed().start(t)
+		awaitState(t, m.target, "success")
 		time.Sleep(5 * time.Second)
-		if got := do(t, m.target, "CLUSTER", "TRIMSLOTS", "0", "0"); got != "1" {
+		if got := do(t, m.target, "CLUSTER", "TRIMSLOTS", "1", "1"); got != "1" {
 			t.Fatalf("got %s stray keys, want 1", got)
 		}
 		awaitRole(t, m.target, "slave", time.Minute)
