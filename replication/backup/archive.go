@@ -64,6 +64,7 @@ type archiver struct {
 	// followRequested indicates that a caller is waiting for the next check.
 	lastFollow      time.Time
 	followRequested atomic.Bool
+	followedTerm    string // the term of the head that the last check found
 
 	// skew is the number of ms by which the storage's clock is ahead, or 0 if the difference is
 	// insignificant. Uploads update it.
@@ -154,8 +155,11 @@ func (a *archiver) round(ctx context.Context) error {
 	}
 	if !role.Archives {
 		a.archiving = false
-		// Check in every round until the primary's head is found, because snapshots wait for it.
-		if s, _ := a.state(); s.source == store && !a.followRequested.Swap(false) && time.Since(a.lastFollow) < followInterval {
+		// Check in every round until the current primary's head is found, because snapshots wait for
+		// it, and it may list a hole.
+		s, _ := a.state()
+		found := s.source == store && a.followedTerm == repo.Terms(store.Log().Terms()).Last()
+		if found && !a.followRequested.Swap(false) && time.Since(a.lastFollow) < followInterval {
 			return nil
 		}
 		a.lastFollow = time.Now()
@@ -275,24 +279,10 @@ func (a *archiver) put(ctx context.Context, role *Role, end uint64, wall int64) 
 	if p.To() < end {
 		wall = p.Wall()
 	}
-	p.Skew(a.skew.Load())
-	piece, object, err := p.Seal(a.m.sealer, a.line, term, wall+a.skew.Load())
+	piece, at, err := a.upload(ctx, role, p, term, wall)
 	if err != nil {
 		return err
 	}
-	// Check before and after the upload, because the directory may be remounted in between.
-	if err := a.m.checkMounted(ctx, role); err != nil {
-		return err
-	}
-	sent := a.m.now()
-	at, err := a.m.b.Put(ctx, piece.Name(), bytes.NewReader(object), piece.Size)
-	if err == nil {
-		err = a.m.checkMounted(ctx, role)
-	}
-	if err != nil {
-		return err
-	}
-	a.compareClocks(sent, at)
 	a.progress(func(p *archived) { p.at = piece.To })
 	a.small = append(a.small, smallPiece{piece, a.m.o.Now(), at})
 	// The next piece starts a new term. The head of this term reports it as archived up to the time
@@ -304,6 +294,28 @@ func (a *archiver) put(ctx context.Context, role *Role, end uint64, wall int64) 
 		}
 	}
 	return a.moveHold()
+}
+
+// upload stores a piece, and returns the time by the storage's clock. wall is a time at which the
+// log ended with the piece.
+func (a *archiver) upload(ctx context.Context, role *Role, p *repo.Pack, term string, wall int64) (piece repo.Piece, at time.Time, err error) {
+	p.Skew(a.skew.Load())
+	piece, object, err := p.Seal(a.m.sealer, a.line, term, wall+a.skew.Load())
+	if err != nil {
+		return piece, at, err
+	}
+	// Check before and after the upload, because the directory may be remounted in between.
+	if err := a.m.checkMounted(ctx, role); err != nil {
+		return piece, at, err
+	}
+	sent := a.m.now()
+	if at, err = a.m.b.Put(ctx, piece.Name(), bytes.NewReader(object), piece.Size); err == nil {
+		err = a.m.checkMounted(ctx, role)
+	}
+	if err == nil {
+		a.compareClocks(sent, at)
+	}
+	return piece, at, err
 }
 
 // awaitsHandover reports whether it is too early to skip the corrupt record at the end of the

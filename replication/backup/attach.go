@@ -56,7 +56,7 @@ func (a *archiver) attach(ctx context.Context, store *engine.Store, role *Role) 
 	skip, end := fresh.since < store.RepairEnd() && store.HasUnrestorableDeltas(fresh.at), log.End()
 	a.progress(func(p *archived) { *p = fresh })
 	if skip {
-		a.addHole(end, "the node ran without backup-url after its log had lost records")
+		a.addHole(end, whyUnrestorable)
 	}
 	if head == nil && role.Slots == "" {
 		// A new shard is needed for a restore from its first piece on, so its checkpoint comes first.
@@ -83,7 +83,8 @@ func archiveStart(store *engine.Store, leadIn uint64) uint64 {
 	return start
 }
 
-// followHead makes a member that does not archive retain its log as far back as the archive needs.
+// followHead makes a member that does not archive retain its log as far back as the archive needs,
+// and upload what the primary lacks.
 func (a *archiver) followHead(ctx context.Context, store *engine.Store, role *Role) error {
 	log := store.Log()
 	head, at, err := a.find(ctx, role.Line, log.Terms(), log.End())
@@ -92,6 +93,13 @@ func (a *archiver) followHead(ctx context.Context, store *engine.Store, role *Ro
 	}
 	a.store, a.line = store, role.Line
 	a.corruptSince.Store(nil)
+	a.followedTerm = ""
+	if head != nil {
+		if err := a.fillHoles(ctx, role, head.Holes, at); err != nil {
+			return err
+		}
+		a.followedTerm = head.Terms.Last()
+	}
 	fresh := archived{source: store, at: at}
 	if head == nil {
 		fresh.source = nil

@@ -35,7 +35,8 @@
 //     the bucket. An interrupted operation leaves only unreferenced objects.
 //  2. A manifest is written only after every object that it references has been seen in the
 //     bucket, and the log is archived up to the snapshot's end.
-//  3. Log pieces are uploaded in order, so a piece never exists without its predecessors.
+//  3. Log pieces are uploaded in order, so a piece never exists without its predecessors, except
+//     after a hole, which another member may fill.
 //  4. A head never claims a time beyond the primary's lease.
 //  5. Files and log records are verified against their own checksums before they are uploaded.
 //

@@ -36,6 +36,7 @@ type node struct {
 	set    atomic.Pointer[Settings]
 	piece  uint64 // Options.piece
 	leased bool   // the node acts as a primary in a cluster
+	line   Line   // replaces the role of a standalone node
 	rng    *rand.Rand
 	store  *engine.Store
 	m      *Manager
@@ -92,6 +93,9 @@ func (n *node) start() {
 	}
 	if n.leased {
 		line = leased{line}
+	}
+	if n.line != nil {
+		line = n.line
 	}
 	store := n.store
 	n.m, err = New(Options{

@@ -1,0 +1,62 @@
+package backup
+
+import (
+	"context"
+	"errors"
+
+	wal "github.com/cairndb/cairn/engine/log"
+	"github.com/cairndb/cairn/replication/backup/repo"
+)
+
+// A primary records a hole if it lacks log that the archive needs: it has resynced in place before
+// its promotion, its disk has filled, or its copy is corrupt. Another member may still have that
+// log, and then uploads it. The head keeps listing the hole, because restores rely on the pieces.
+
+// whyUnrestorable is the reason for a hole that keeps restores away from deltas without bases. It
+// is part of the format.
+const whyUnrestorable = "the node ran without backup-url after its log had lost records"
+
+// fillHoles uploads the missing pieces of the holes that end at or before archived, up to which
+// this node's history is that of the head.
+func (a *archiver) fillHoles(ctx context.Context, role *Role, holes []repo.Hole, archived uint64) error {
+	for _, h := range holes {
+		inLog := h.From >= a.store.Log().Start() && h.To <= archived
+		restorable := h.Why != whyUnrestorable && h.From >= a.store.RepairEnd() && !a.store.HasUnrestorableDeltas(h.From)
+		if !inLog || !restorable {
+			continue
+		}
+		if err := a.fill(ctx, role, h); err != nil && !errors.Is(err, wal.ErrDropped) && !errors.Is(err, wal.ErrCorrupt) {
+			return err
+		}
+	}
+	return nil
+}
+
+func (a *archiver) fill(ctx context.Context, role *Role, h repo.Hole) error {
+	terms := repo.Terms(a.store.Log().Terms())
+	for at := h.From; at < h.To; {
+		term := termAt(terms, at)
+		filled, err := a.advanceOverPieces(ctx, a.line, term, at, h.To)
+		if err != nil {
+			return err
+		}
+		if filled > at {
+			at = filled
+			continue
+		}
+		if err := a.m.checkUploadSpace(); err != nil {
+			return err
+		}
+		p, err := a.pack(ctx, at, h.To, a.m.o.piece)
+		if err != nil {
+			return err
+		}
+		piece, _, err := a.upload(ctx, role, p, term, p.Wall())
+		if err != nil {
+			return err
+		}
+		a.m.log.Info("backup: uploaded log that the primary lacks", "from", piece.From, "to", piece.To)
+		at = piece.To
+	}
+	return nil
+}
