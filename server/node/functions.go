@@ -3,6 +3,7 @@ package node
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"sync"
 	"sync/atomic"
 
@@ -29,10 +30,12 @@ type compiled struct {
 
 var noFunctions = &script.Set{}
 
-// Functions returns the store's current functions, compiling them if necessary.
-func (n *Node) Functions() *script.Set {
+// Functions returns the store's current functions, compiling them if necessary. It returns an error
+// if the stored libraries are unusable, because a caller that took them for absent would overwrite
+// them.
+func (n *Node) Functions() (*script.Set, error) {
 	if set, ready := n.ReadyFunctions(); ready {
-		return set
+		return set, nil
 	}
 	f, from := &n.functions, n.Store.Libraries()
 	f.mu.Lock()
@@ -41,9 +44,13 @@ func (n *Node) Functions() *script.Set {
 	if now := f.now.Load(); now != nil {
 		known = now.set
 	}
-	set := n.compile(*from, known)
+	set, err := n.compile(*from, known)
+	if err != nil {
+		// A wrapped error would be replaced by the reply for a bad payload.
+		return nil, fmt.Errorf("the stored function libraries are unusable (%v); replace them with FUNCTION RESTORE and its policy FLUSH", err)
+	}
 	f.cache(from, set)
-	return set
+	return set, nil
 }
 
 func (f *Functions) cache(from *[]byte, set *script.Set) {
@@ -60,7 +67,10 @@ var errFunctionsFull = errors.New("OOM the function libraries would exceed an ei
 // A change that shrinks them is always allowed, because the current ones may have come from a node
 // with more memory.
 func (n *Node) AdmitFunctions(size int) error {
-	if size > n.Scripts.maxBytes() && size > n.Functions().Bytes() {
+	if size <= n.Scripts.maxBytes() {
+		return nil
+	}
+	if current, err := n.Functions(); err != nil || size > current.Bytes() {
 		return errFunctionsFull
 	}
 	return nil
@@ -118,11 +128,10 @@ func (n *Node) CacheFunctions(set *script.Set) { n.functions.cache(n.Store.Libra
 
 // compile compiles the stored libraries. It keeps the source of a library that fails to compile, as
 // may happen on an older release.
-func (n *Node) compile(libraries []byte, known *script.Set) *script.Set {
+func (n *Node) compile(libraries []byte, known *script.Set) (*script.Set, error) {
 	codes, err := rdb.Libraries(libraries)
 	if err != nil {
-		n.Logger.Error("failed to read function libraries", "err", err)
-		return noFunctions
+		return nil, err
 	}
 	list := make([]*script.Library, len(codes))
 	for i, code := range codes {
@@ -130,10 +139,5 @@ func (n *Node) compile(libraries []byte, known *script.Set) *script.Set {
 			n.Logger.Error("failed to compile function library; its functions are unavailable", "library", list[i].Name, "err", err)
 		}
 	}
-	set, err := script.NewSet(list)
-	if err != nil {
-		n.Logger.Error("function libraries conflict with each other", "err", err)
-		return noFunctions
-	}
-	return set
+	return script.NewSet(list)
 }

@@ -10,6 +10,12 @@ import (
 	"github.com/cairndb/cairn/server/internal/script"
 )
 
+// functions returns the node's functions, or replies with an error.
+func functions(c *command.Ctx) (set *script.Set, ok bool) {
+	set, err := c.Node.Functions()
+	return set, c.Succeeded(err)
+}
+
 func fcall(c *command.Ctx) {
 	set, ready := c.Node.ReadyFunctions()
 	if !ready {
@@ -17,7 +23,9 @@ func fcall(c *command.Ctx) {
 			c.RunAgain()
 			return
 		}
-		set = c.Node.Functions()
+		if set, ready = functions(c); !ready {
+			return
+		}
 	}
 	f := set.Function(c.Args[1])
 	if f == nil {
@@ -52,7 +60,10 @@ func functionLoad(c *command.Ctx) {
 		c.Out.Error(err.Error())
 		return
 	}
-	old := c.Node.Functions()
+	old, ok := functions(c)
+	if !ok {
+		return
+	}
 	set, err := old.With([]*script.Library{library}, replace)
 	if err != nil {
 		c.Out.Error(err.Error())
@@ -94,7 +105,11 @@ func storeFunctions(c *command.Ctx, set *script.Set, text []byte) bool {
 }
 
 func functionDelete(c *command.Ctx) {
-	set, found := c.Node.Functions().Without(string(c.Args[2]))
+	old, ok := functions(c)
+	if !ok {
+		return
+	}
+	set, found := old.Without(string(c.Args[2]))
 	if !found {
 		c.Out.Error("ERR Library not found")
 		return
@@ -113,7 +128,7 @@ func functionFlush(c *command.Ctx) {
 		c.Out.Error("ERR FUNCTION FLUSH only supports SYNC|ASYNC option")
 		return
 	}
-	if len(c.Node.Functions().Libraries) == 0 || storeFunctions(c, &script.Set{}, nil) {
+	if stored := c.Node.Store.Libraries(); stored == nil || len(*stored) == 0 || storeFunctions(c, &script.Set{}, nil) {
 		c.Out.OK()
 	}
 }
@@ -127,18 +142,22 @@ func functionDump(c *command.Ctx) {
 }
 
 func functionRestore(c *command.Ctx) {
-	replace, old := false, c.Node.Functions()
+	replace := false
+	old, err := c.Node.Functions()
 	switch {
 	case len(c.Args) == 3 || len(c.Args) == 4 && c.ArgIs(3, "append"):
 	case len(c.Args) == 4 && c.ArgIs(3, "replace"):
 		replace = true
 	case len(c.Args) == 4 && c.ArgIs(3, "flush"):
-		old = &script.Set{}
+		old, err = &script.Set{}, nil
 	case len(c.Args) > 4:
 		c.SubcommandSyntaxError("FUNCTION")
 		return
 	default:
 		c.Out.Error("ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.")
+		return
+	}
+	if !c.Succeeded(err) {
 		return
 	}
 	codes, err := rdb.LoadLibraries(c.Txn, c.Args[2])
@@ -188,8 +207,12 @@ func functionList(c *command.Ctx) {
 			return
 		}
 	}
+	set, ok := functions(c)
+	if !ok {
+		return
+	}
 	var list []*script.Library
-	for _, l := range c.Node.Functions().Libraries {
+	for _, l := range set.Libraries {
 		if pattern == nil || glob.Match(pattern, []byte(l.Name), true) {
 			list = append(list, l)
 		}
@@ -229,7 +252,10 @@ func libraryInfo(c *command.Ctx, l *script.Library, withCode bool) {
 }
 
 func functionStats(c *command.Ctx) {
-	set := c.Node.Functions()
+	set, ok := functions(c)
+	if !ok {
+		return
+	}
 	c.Out.Map(2)
 	c.Out.BulkString("running_script")
 	if name, command, took, ok := c.Node.Scripts.Longest(); ok {
