@@ -277,7 +277,7 @@ type Stream struct {
 	saved keys.Header  // stored header, corresponding to rec.Value
 	cache *streamCache // nil if nothing is cached
 
-	// The parts that may have buffered changes. dirty is set if any does, including the meta record.
+	// The parts that may have buffered changes. dirty also covers the meta record.
 	dirty            bool
 	dirtyGroups      []*Group
 	dirtyIdempotency *IdempotencyTable

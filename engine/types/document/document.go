@@ -65,8 +65,8 @@ type limits struct {
 
 var defaultLimits = limits{inline: 16 << 10, page: 4 << 10, child: 1 << 10, root: 256, fanout: 128, inPlace: 8 << 20}
 
-// Document is a handle for the value at one key. It is valid until the command ends. The transaction
-// saves its edits.
+// Document is a handle for the value at one key. It is valid until the command ends. The
+// transaction saves its edits.
 //
 // An edit that returns ErrNotFound or json.ErrDepth has changed nothing. After any other error, the
 // caller must roll back the transaction. Values that are passed to an edit must be entirely in

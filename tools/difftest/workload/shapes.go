@@ -4,7 +4,7 @@ import "slices"
 
 // shape describes a kind of value for boundary cases. In its templates, ";" separates commands. The
 // placeholders refer to a run of <count> elements, with the numbers <at> to <to> and the ranks
-// <rank> to <torank>. <name> and <value> are the text of element <at>, and <new> is an unused number.
+// <rank> to <torank>. <name> and <value> are the text of element <at>. <new> is an unused number.
 type shape struct {
 	own bool // see IsOwn
 	// thresholds are the sizes of the value, or of a run of its elements, at which Cairn or Redis
