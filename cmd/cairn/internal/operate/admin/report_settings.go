@@ -27,6 +27,7 @@ var sharedSettings = []sharedSetting{
 	{directive: "min-replicas-to-write", risk: "a failover changes when writes are rejected"},
 	{directive: "redis-version", risk: "a failover or slot migration changes how commands behave"},
 	{directive: "backup-keep", risk: "the node that prunes the backup decides how much is kept"},
+	{directive: "backup-max-held"},
 	{directive: "cluster-replica-validity-factor"},
 	{directive: "min-replicas-max-lag"},
 	{directive: "replication-acks-timeout"},

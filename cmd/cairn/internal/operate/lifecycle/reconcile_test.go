@@ -305,15 +305,15 @@ func TestReconcileWithOneHashTag(t *testing.T) {
 
 func TestReconcileReusesRemovedNodes(t *testing.T) {
 	sim.Run(t, func(t *testing.T, s *sim.Sim) {
-		nodes := s.StartNodes(2)
-		f := create(t, s, nodes, 1)
+		nodes := s.StartNodes(3)
+		f := create(t, s, nodes, 2)
 		f.do(f.seed, "FUNCTION", "LOAD", library)
-		f.do(nodes[1], "CONFIG", "SET", "replication-acks", "1")
-		if _, err := f.attempt(reconcile(goal(1, 0, nodes...)), time.Hour); err != nil {
+		f.do(f.seed, "CONFIG", "SET", "replication-acks", "1") // which the removed node keeps
+		if _, err := f.attempt(reconcile(goal(1, 1, nodes...)), time.Hour); err != nil {
 			t.Fatal(err)
 		}
 		f.do(f.seed, "FUNCTION", "LOAD", "REPLACE", library+" ")
-		f.converge(goal(1, 1, nodes...))
-		f.follows(nodes[1], f.seed)
+		f.converge(goal(1, 2, nodes...))
+		f.follows(nodes[2], f.seed)
 	})
 }
