@@ -23,6 +23,7 @@ const (
 	kindStorage
 	kindLogs
 	kindSettings
+	kindStop
 )
 
 // BusPort returns the port of the cluster bus.

@@ -41,6 +41,7 @@ type Cluster struct {
 	storage    *storageReporter
 
 	logCalls   *peers.Calls
+	stopCalls  *peers.Calls
 	keyCalls   *peers.Calls
 	keyHandler atomic.Pointer[func(slotmap.NodeID, []byte) ([]byte, error)]
 
@@ -75,7 +76,10 @@ func Start(o Options) (*Cluster, error) {
 // restore builds the table from nodes.conf, and returns this node's previous bus address.
 func (c *Cluster) restore(store *nodesconf.Store, was *topology.Saved) (formerAddr string) {
 	clock := shared.NewClock(c.o.Now())
-	process := topology.Process{Nonce: rand.Uint64() | 1, Grouped: c.o.GroupDir != "", Boot: c.o.Boot, Fresh: c.o.Fresh, TornTail: c.o.TornTail}
+	process := topology.Process{
+		Nonce: rand.Uint64() | 1, Grouped: c.o.GroupDir != "", Boot: c.o.Boot,
+		Fresh: c.o.Fresh, Repaired: c.o.Repaired, Terms: c.o.Terms, TornTail: c.o.TornTail,
+	}
 	t, last := topology.Restore(was, process, c.o.Settings, clock.Now())
 	t.Configure(c.o.Settings, c.listeners())
 	if was == nil && !c.o.Fresh {
@@ -85,7 +89,10 @@ func (c *Cluster) restore(store *nodesconf.Store, was *topology.Saved) (formerAd
 	if t.Rebooted() {
 		c.log.Warn("cluster: the machine rebooted without a clean shutdown of this node; writes from the last second may be lost")
 	}
-	if t.DataLost() {
+	if t.StoreMissing() {
+		c.log.Error("cluster: the store that this node last ran with is missing, or was replaced by an older one; it serves nothing until it has synced " +
+			"from another member. If a volume is not mounted, mount it and restart the node. Otherwise see cairn cluster status")
+	} else if t.DataLost() {
 		c.log.Warn("cluster: this node has lost its data; it will not serve its shard while a replica may still have the data")
 	}
 	c.table = shared.NewTable(t, store, clock, c.log)
@@ -120,9 +127,10 @@ func (c *Cluster) assemble(formerAddr string) {
 	c.group = &groupClient{env: e, channel: c.peers.Channel(kindGroup)}
 	c.marks = newMarkReplicator(e, c.peers.Calls(kindMarks, kindShard), c.AwaitedReplicas)
 	c.logCalls = c.peers.Calls(kindLogs, kindShard)
+	c.stopCalls = c.peers.Calls(kindStop, kindShard)
 	c.role = role.NewKeeper(role.Options{
 		Table: c.table, Lease: c.lease, Group: c.group, Grouped: o.GroupDir != "", LeaseDuration: o.Settings.NodeTimeout, Logger: c.log,
-		HasMarks: c.marks.hasOpenSlots, AskLog: c.logCalls.Call, Flush: c.peers.Flush,
+		HasMarks: c.marks.hasOpenSlots, AskLog: c.logCalls.Call, AnnounceStop: c.stopCalls.Call, Flush: c.peers.Flush,
 	})
 	c.founder = &founder{env: e, group: c.group, role: c.role}
 	c.pending = newPendingGrants(e, c.group)
@@ -160,6 +168,7 @@ func (c *Cluster) start(primary bool) error {
 	c.marks.calls.Handle(c.marks.serve) // before kindShard; see peers.Manager.Calls
 	c.storage.calls.Handle(c.storage.serve)
 	c.logCalls.Handle(c.role.ServeLogReport)
+	c.stopCalls.Handle(c.role.ServeStop)
 	c.keyCalls.Handle(c.serveKeyMigration)
 	c.failover.channel.Handle(c.failover.serveHandOver)
 	if err := c.group.open(); err != nil {
@@ -225,7 +234,12 @@ func (c *Cluster) WaitContext() context.Context { return c.tasks.WaitContext() }
 
 // Finish prevents the election of a replica that lacks writes of this node, or of this node if it
 // misses writes. Call it in a graceful shutdown, after the last reply to a client.
-func (c *Cluster) Finish() { c.role.Finish(c.tasks.Context()) }
+func (c *Cluster) Finish() {
+	c.role.Finish(c.tasks.Context())
+	if g := c.lease.Group(); g != nil {
+		g.TransferLeadership()
+	}
+}
 
 // MarkCleanShutdown records that the whole log is durable and that nothing more will be written.
 func (c *Cluster) MarkCleanShutdown() error {

@@ -21,9 +21,9 @@ func (c *Cluster) Failover(mode FailoverMode) error { return c.failover.promote(
 func (c *Cluster) Recover() error { return c.failover.recoverQuorum() }
 
 // HandOver performs a planned failover to the best replica before this node shuts down.
-// It does nothing if the node is not a primary or has no replica.
+// A node that is a replica, or has just become one, then announces its shutdown to its primary.
 func (c *Cluster) HandOver() error {
-	c.role.PrepareStop()
+	defer c.role.AnnounceStop(c.tasks.Context())
 	return c.failover.handOverToSuccessor()
 }
 
@@ -43,6 +43,9 @@ type failover struct {
 
 // promote implements Cluster.Failover.
 func (f *failover) promote(mode FailoverMode) error {
+	if mode != FailoverManual && f.acceptLossAlone() {
+		return f.table.Save()
+	}
 	if mode == FailoverTakeover && f.table.View().Self().Primary != "" {
 		if _, err := f.founder.force(); err != nil {
 			return err
@@ -70,7 +73,7 @@ func (f *failover) promote(mode FailoverMode) error {
 	ctx, cancel := context.WithTimeout(f.tasks.WaitContext(), proposeTimeout)
 	defer cancel()
 	r := epoch.Request{Op: epoch.OpPrimary, Shard: s.ID, Node: self, Expect: s.Epoch, Strict: true, Lossy: lossy}
-	if g := f.lease.Group(); g != nil && mode == FailoverTakeover {
+	if g := f.lease.Group(); g != nil && (mode == FailoverTakeover || primary == "") {
 		g.SetUncleanEpoch(0)
 		g.SetDataLost(false)
 	}
@@ -90,6 +93,23 @@ func (f *failover) promote(mode FailoverMode) error {
 		}
 	}
 	return err
+}
+
+// acceptLossAlone lets a single node without a Raft group serve although it has lost its data. It
+// returns false for any other node.
+func (f *failover) acceptLossAlone() bool {
+	t := f.table.Lock()
+	defer f.table.Unlock()
+	if t.Formed() || t.Len() > 1 || !t.DataLost() {
+		return false
+	}
+	t.AcceptDataLoss()
+	if g := f.lease.Group(); g != nil {
+		g.SetDataLost(false)
+	}
+	f.lease.Reset()
+	f.table.PublishDeferred()
+	return true
 }
 
 // generation returns the generation of this node's Raft group.

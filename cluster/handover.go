@@ -8,6 +8,7 @@ import (
 
 	"github.com/cairndb/cairn/cluster/epoch"
 	"github.com/cairndb/cairn/cluster/internal/peers"
+	"github.com/cairndb/cairn/cluster/internal/shared"
 	"github.com/cairndb/cairn/cluster/internal/topology"
 	"github.com/cairndb/cairn/cluster/slotmap"
 	"github.com/cairndb/cairn/engine/wake"
@@ -184,12 +185,14 @@ func (f *failover) pauseAndStepDown(rep Replicator, s *epoch.Shard, to slotmap.N
 	if err := f.awaitOffset(ctx, rep, to, end); err != nil {
 		return err
 	}
-	// Replies that are waiting for more replicas (replication-acks) cannot be sent once this node
-	// is a replica.
+	// Replies that are waiting for other replicas cannot be sent once this node is a replica.
 	if err := rep.WaitAcked(ctx, end); err != nil {
 		return err
 	}
 	pauseAll()
+	if err := f.marks.sendOpenSlots(to); err != nil { // a replica outside the set may have been skipped
+		return err
+	}
 	if err := f.stepDown(ctx, rep, s, to, rejoin); err != nil {
 		f.role.RestartTerm()
 		return err
@@ -244,7 +247,7 @@ func (f *failover) stepDown(ctx context.Context, rep Replicator, s *epoch.Shard,
 // promote a replica.
 func (f *failover) grant(ctx context.Context, g *epoch.Group, s *epoch.Shard, to slotmap.NodeID, rejoin bool) error {
 	g.ReleaseLease(ctx)
-	r := epoch.Request{Op: epoch.OpPrimary, Shard: s.ID, Node: to, Expect: s.Epoch, Released: rejoin}
+	r := epoch.Request{Op: epoch.OpPrimary, Shard: s.ID, Node: to, Expect: s.Epoch, Released: rejoin, Lossy: !f.waitsForReplicas()}
 	res, err := f.group.Propose(ctx, r)
 	switch {
 	case err == nil:
@@ -266,9 +269,15 @@ func (f *failover) grant(ctx context.Context, g *epoch.Group, s *epoch.Shard, to
 	return err
 }
 
-// awaitInSync waits until a replica is eligible for promotion.
+// waitsForReplicas reports whether replication-acks is set. Otherwise a handover may promote a
+// replica outside the in-sync set, which then has the entire log.
+func (f *failover) waitsForReplicas() bool {
+	return shared.Locked(f.table, (*topology.Table).Settings).ReplicationAcks > 0
+}
+
+// awaitInSync waits until a handover may promote a replica.
 func (f *failover) awaitInSync(ctx context.Context, shard epoch.ShardID, to slotmap.NodeID) error {
-	for {
+	for f.waitsForReplicas() {
 		t := f.table.Grants()
 		if t == nil {
 			return errNotPrimary
@@ -280,6 +289,7 @@ func (f *failover) awaitInSync(ctx context.Context, shard epoch.ShardID, to slot
 			return topology.ErrNotInSync
 		}
 	}
+	return nil
 }
 
 // awaitOffset waits until the replica has the log up to end.

@@ -52,6 +52,9 @@ type Options struct {
 	// Fresh is set if the node's store was created during this startup. If nodes.conf shows that
 	// the node had data, that data has been lost.
 	Fresh bool
+	// Repaired is set if a repair has cut the store's log. Terms holds the IDs of the log's terms.
+	Repaired bool
+	Terms    []string
 	// TornTail is set if this startup discarded an invalid record at the end of the log.
 	TornTail bool
 	// Boot identifies the machine's current boot. If empty, the operating system's boot ID is used.

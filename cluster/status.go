@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/cairndb/cairn/cluster/epoch"
+	"github.com/cairndb/cairn/cluster/internal/policy"
 	"github.com/cairndb/cairn/cluster/internal/shared"
 	"github.com/cairndb/cairn/cluster/internal/topology"
 	"github.com/cairndb/cairn/cluster/slotmap"
@@ -78,10 +79,14 @@ func (c *Cluster) PromotionBlocked() (reason, override string) {
 	st := rep.Status()
 	t := c.table.Lock()
 	defer c.table.Unlock()
-	if override = "force"; t.MayFailover(FailoverForce, t.Unclean()) != nil {
+	if override = "force"; t.Formed() && t.MayFailover(FailoverForce, t.Unclean()) != nil {
 		override = "takeover"
 	}
-	return string(t.Currency(st, c.table.Now())), override
+	currency := t.Currency(st)
+	if set := t.Settings(); set.ReplicaNoFailover && set.ReplicationAcks == 0 { // never joins the set
+		currency = policy.Current
+	}
+	return string(currency), override
 }
 
 // SamePrimary implements replication.Options.SamePrimary.

@@ -205,7 +205,7 @@ func (r *storageReporter) candidacy(ctx context.Context, rep Replicator, end uin
 
 	t := r.table.Lock()
 	defer r.table.Unlock()
-	if !t.Electable(st, r.table.Now()) {
+	if !t.Electable(st) {
 		return false, false
 	}
 	s := t.ShardOf(t.Self())

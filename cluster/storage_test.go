@@ -16,6 +16,7 @@ import (
 // fakeStore is a member with a diskReplicator that only has an offset.
 type fakeStore struct {
 	*member
+	acks     replication.Acks
 	shard    []*fakeStore
 	end      atomic.Uint64
 	link     atomic.Pointer[replication.LinkStatus]
@@ -34,6 +35,15 @@ func (f *fakeStore) Status() replication.Status {
 		}
 	}
 	return st
+}
+
+func (f *fakeStore) Progress(id string) replication.Progress {
+	for _, r := range f.Status().Replicas {
+		if r.NodeID == id {
+			return replication.Progress{Linked: true, Synced: r.Written}
+		}
+	}
+	return replication.Progress{}
 }
 
 func (f *fakeStore) ReplicaOf(string, int) error {
@@ -60,8 +70,7 @@ func (*fakeStore) CanReplicate() bool                      { return true }
 func (*fakeStore) Push() (func(), error)                   { return func() {}, nil }
 func (*fakeStore) WaitAcked(context.Context, uint64) error { return nil }
 func (*fakeStore) AwaitIndexes(context.Context) error      { return nil }
-func (*fakeStore) SetAckRule(replication.Rule)             {}
-func (*fakeStore) AskStable()                              {}
+func (f *fakeStore) Acks() *replication.Acks               { return &f.acks }
 func (*fakeStore) AwaitScripts()                           {}
 
 // reports sets the answer to direct questions. Gossip continues to show a healthy node.
@@ -100,6 +109,9 @@ func runShard(t *testing.T, name string, test func(t *testing.T, p, a, b *fakeSt
 			poll.Until(t, "the Raft group has formed", allMembers(append(replicas, primary), func(m *member) bool {
 				s, _, _ := m.GroupStatus()
 				return m.Formed() && len(s.Voters) == 3 && m.View().Synced() && primary.lease.Held() && primary.Serving()
+			}))
+			poll.Until(t, "the in-sync set is complete", allMembers(append(replicas, primary), func(m *member) bool {
+				return len(m.table.Grants().ShardOf(m.id()).InSync) == 2
 			}))
 			test(t, shard[0], shard[1], shard[2])
 		})

@@ -26,7 +26,7 @@ func (r blockedReplicator) End() uint64 {
 // block commands, which may hold the store while they list the nodes.
 func TestStoreSwapDoesNotBlockCommands(t *testing.T) {
 	t.Parallel()
-	c := &Cluster{role: new(role.Keeper), table: fixture.Table(t, vfs.NewMem())}
+	c := &Cluster{role: role.NewKeeper(role.Options{}), table: fixture.Table(t, vfs.NewMem())}
 	rep := blockedReplicator{entered: make(chan struct{}), release: make(chan struct{})}
 	var wg sync.WaitGroup
 	wg.Go(func() { c.recordOffset(rep) })

@@ -5,8 +5,10 @@ import (
 	"math"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/cairndb/cairn/engine"
+	"github.com/cairndb/cairn/engine/wake"
 )
 
 // Level is the durability that an offset must have on a replica to count as acknowledged.
@@ -23,18 +25,22 @@ const (
 	levels
 )
 
-// Rule determines which replicas count at level Stable. With the zero value, any replica counts.
+// Rule determines which replicas a primary's replies wait for. With the zero value, they wait only
+// for replication-acks, for which any replica counts.
 type Rule struct {
-	// If Bound is set, an offset is acknowledged only when every replica in Wait has it and Members
-	// is at least the requested number of replicas. Members may include replicas that are about to
-	// be dropped from Wait.
+	// Wait lists the awaited replicas; see gate.go.
+	Wait []string
+	// If Bound is set, replication-acks needs every replica in Wait, and Members must be at least
+	// the requested number of replicas.
 	Bound   bool
-	Wait    []string
 	Members int
-}
-
-func (r *Rule) equal(o *Rule) bool {
-	return r.Bound == o.Bound && r.Members == o.Members && slices.Equal(r.Wait, o.Wait)
+	// Without replication-acks, AnyLag lifts the limit on their lag, and Stopping lists those that
+	// may not lag at all.
+	AnyLag   bool
+	Stopping []string
+	// Outside lists the replicas that WAIT and WAITAOF do not count until they are in the in-sync
+	// set, because a failover would not promote them.
+	Outside []string
 }
 
 // ackState holds a replica's acknowledged offsets, indexed by Level.
@@ -46,17 +52,21 @@ type Acks struct {
 	// replicas holds the streaming replicas by node ID, so a replica that reconnects before its old
 	// connection has ended counts once.
 	replicas map[string]*acked
-	departed map[string]engine.Offset // see Manager.LastWritten
+	departed map[string]ackState // see position
 	rule     Rule
 	waiters  []*ackWaiter
 	waiting  [levels]int // number of waiters per level
 	closed   bool
+	demanded bool // see TakeDemand
+	watcher  chan struct{}
+	gate
 }
 
 // acked holds the offsets that a node has acknowledged on its newest connection.
 type acked struct {
 	s     *session
 	state ackState
+	once  byte // flags of acknowledgements that are requested with the next frame
 }
 
 type ackWaiter struct {
@@ -64,6 +74,7 @@ type ackWaiter struct {
 	n     int
 	ids   []string // replicas that must have off, in addition to any n
 	level Level
+	gated bool // waits for the gate instead
 	fn    func(error)
 }
 
@@ -74,13 +85,9 @@ func (a *Acks) Count(off engine.Offset, level Level) int {
 	return a.count(off, level)
 }
 
-// SetRule changes which replicas count at level Stable, with immediate effect.
+// SetRule changes which replicas count, with immediate effect.
 func (a *Acks) SetRule(r Rule) {
 	a.mu.Lock()
-	if a.rule.equal(&r) {
-		a.mu.Unlock()
-		return
-	}
 	a.rule = r
 	due := a.due()
 	a.mu.Unlock()
@@ -89,8 +96,35 @@ func (a *Acks) SetRule(r Rule) {
 	}
 }
 
+// Counts reports whether WAIT counts a replica; see Rule.Outside.
+func (a *Acks) Counts(id string) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return !slices.Contains(a.rule.Outside, id)
+}
+
+// Watch signals ch when a replica connects or disconnects, or may start to lag, and when a caller
+// starts to wait for a number of replicas.
+func (a *Acks) Watch(ch chan struct{}) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.watcher = ch
+}
+
+// TakeDemand reports whether WAIT or WAITAOF has waited since the last call, or is waiting.
+func (a *Acks) TakeDemand() bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	demanded := a.demanded
+	a.demanded = slices.ContainsFunc(a.waiters, (*ackWaiter).counts)
+	return demanded
+}
+
+// counts reports whether w is a WAIT or WAITAOF.
+func (w *ackWaiter) counts() bool { return w.n > 0 && w.level != Stable }
+
 // reached reports whether n replicas have the log up to off. The caller must hold mu. The same
-// applies to satisfied, boundReached, due and count.
+// applies to satisfied, boundReached, due, count and reachedBy.
 func (a *Acks) reached(off engine.Offset, n int, level Level) bool {
 	if level == Stable && a.rule.Bound {
 		return a.boundReached(n) >= off
@@ -99,6 +133,9 @@ func (a *Acks) reached(off engine.Offset, n int, level Level) bool {
 }
 
 func (a *Acks) satisfied(w *ackWaiter) bool {
+	if w.gated {
+		return a.isOpen(w.off, time.Now())
+	}
 	for _, id := range w.ids {
 		if r := a.replicas[id]; r == nil || r.state[w.level] < w.off {
 			return false
@@ -114,17 +151,14 @@ func (a *Acks) boundReached(n int) engine.Offset {
 	}
 	least := engine.Offset(math.MaxUint64)
 	for _, id := range a.rule.Wait {
-		r := a.replicas[id]
-		if r == nil {
-			return 0
-		}
-		least = min(least, r.state[Stable])
+		least = min(least, a.position(id)[Stable])
 	}
 	return least
 }
 
 // due removes and returns the waiters that are satisfied.
 func (a *Acks) due() (due []*ackWaiter) {
+	a.noteOpen()
 	a.waiters = slices.DeleteFunc(a.waiters, func(w *ackWaiter) bool {
 		ok := a.satisfied(w)
 		if ok {
@@ -137,8 +171,8 @@ func (a *Acks) due() (due []*ackWaiter) {
 }
 
 func (a *Acks) count(off engine.Offset, level Level) (n int) {
-	for _, r := range a.replicas {
-		if r.state[level] >= off {
+	for id, r := range a.replicas {
+		if r.state[level] >= off && !slices.Contains(a.rule.Outside, id) {
 			n++
 		}
 	}
@@ -150,6 +184,10 @@ func (a *Acks) count(off engine.Offset, level Level) (n int) {
 func (a *Acks) Reached(n int, level Level) engine.Offset {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	return a.reachedBy(n, level)
+}
+
+func (a *Acks) reachedBy(n int, level Level) engine.Offset {
 	if level == Stable && a.rule.Bound {
 		return a.boundReached(n)
 	}
@@ -201,6 +239,10 @@ func (a *Acks) register(w *ackWaiter) (cancel func() bool) {
 	}
 	a.waiters = append(a.waiters, w)
 	a.waiting[w.level]++
+	if w.counts() {
+		a.demanded = true
+		wake.Notify(a.watcher)
+	}
 	for _, r := range a.replicas {
 		r.s.requestAck()
 	}
@@ -265,23 +307,30 @@ func (a *Acks) Request(level Level) (done func()) {
 	}
 }
 
-// RequestOnce makes the replicas acknowledge their current offsets immediately.
-func (a *Acks) RequestOnce() {
+// RequestOnce makes the replicas bring their current offsets to a level, and acknowledge them.
+func (a *Acks) RequestOnce(level Level) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for _, r := range a.replicas {
+		r.once |= ackFlags[level]
 		r.s.requestAck()
 	}
 }
 
-// wanted returns the frame flags that request acknowledgements at the levels that have waiters.
-func (a *Acks) wanted() (flags byte) {
+// ackFlags holds the frame flag that requests an acknowledgement at each level.
+var ackFlags = [levels]byte{flagAckWritten, flagAckStable, flagAckSynced}
+
+// wanted returns the flags for a session's next frame.
+func (a *Acks) wanted(s *session) (flags byte) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for l, n := range a.waiting {
 		if n > 0 {
-			flags |= [levels]byte{flagAckWritten, flagAckStable, flagAckSynced}[l]
+			flags |= ackFlags[l]
 		}
+	}
+	if r := a.find(s); r != nil {
+		flags, r.once = flags|r.once, 0
 	}
 	return flags
 }
@@ -294,6 +343,10 @@ func (a *Acks) join(s *session) {
 		a.replicas = map[string]*acked{}
 	}
 	a.replicas[s.hello.nodeID] = &acked{s: s}
+	if has, ok := a.departed[s.hello.nodeID]; ok && has[Written] > s.hello.end {
+		delete(a.departed, s.hello.nodeID) // it has lost a part of its log
+	}
+	wake.Notify(a.watcher)
 }
 
 // find returns the acknowledged offsets of a session's replica, or nil if the session is not
@@ -309,8 +362,9 @@ func (a *Acks) leave(s *session) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if r := a.find(s); r != nil {
-		a.depart(s.hello.nodeID, r.state[Written])
+		a.depart(s.hello.nodeID, r.state)
 		delete(a.replicas, s.hello.nodeID)
+		wake.Notify(a.watcher)
 	}
 }
 

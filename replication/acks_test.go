@@ -263,8 +263,8 @@ func TestRequest(t *testing.T) {
 		done func()
 		want byte
 	}{{written, flagAckWritten | flagAckSynced}, {synced, flagAckWritten}, {again, 0}} {
-		if step.done(); a.wanted() != step.want {
-			t.Errorf("requested %b, want %b", a.wanted(), step.want)
+		if step.done(); a.wanted(s) != step.want {
+			t.Errorf("requested %b, want %b", a.wanted(s), step.want)
 		}
 	}
 }

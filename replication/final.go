@@ -11,19 +11,25 @@ func (m *Manager) LastWritten(nodeID string) engine.Offset {
 	a := &m.acks
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	return a.position(nodeID)[Written]
+}
+
+// position returns the offsets that a replica has last acknowledged, on any connection. The caller
+// holds mu.
+func (a *Acks) position(nodeID string) ackState {
 	if r := a.replicas[nodeID]; r != nil && r.state[Written] > 0 {
-		return r.state[Written]
+		return r.state
 	}
 	return a.departed[nodeID]
 }
 
-// depart remembers the offset of a replica that disconnects. The caller holds mu.
-func (a *Acks) depart(nodeID string, written engine.Offset) {
+// depart remembers the offsets of a replica that disconnects. The caller holds mu.
+func (a *Acks) depart(nodeID string, has ackState) {
 	if a.departed == nil || len(a.departed) >= maxDeparted {
-		a.departed = make(map[string]engine.Offset)
+		a.departed = make(map[string]ackState)
 	}
-	if written > 0 {
-		a.departed[nodeID] = written
+	if has[Written] > 0 {
+		a.departed[nodeID] = has
 	}
 }
 

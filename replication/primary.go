@@ -299,7 +299,7 @@ func (s *session) stream(ctx context.Context, from engine.Offset) error {
 					return err
 				}
 			case <-s.ackRequested:
-				if err := s.sendPing(s.m.acks.wanted()); err != nil {
+				if err := s.sendPing(s.m.acks.wanted(s)); err != nil {
 					return err
 				}
 			}
@@ -327,7 +327,7 @@ func (s *session) sendLog(in *wal.RawReader, limit uint64) (more bool, err error
 		return false, err
 	}
 	s.sentEnd.Store(at + uint64(n)) // the acknowledgement may arrive before write returns
-	if err := s.w.write(frameLog, s.m.acks.wanted(), u64(at), s.buf[:n]); err != nil {
+	if err := s.w.write(frameLog, s.m.acks.wanted(s), u64(at), s.buf[:n]); err != nil {
 		return false, err
 	}
 	return true, nil

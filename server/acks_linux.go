@@ -1,8 +1,6 @@
 package server
 
-import "github.com/cairndb/cairn/server/resp"
-
-// Replies that wait for replicas (replication-acks) are parked like those that wait for the disk.
+// Replies that wait for replicas are parked like those that wait for the disk.
 // All replies of a connection wait together, so a pipeline waits once.
 
 // watchAcks arranges for the loop to be woken when replicas have acknowledged the lowest barrier
@@ -11,9 +9,11 @@ func (l *loop) watchAcks() {
 	if l.ackWatch.Load() {
 		return
 	}
-	first := uint64(0)
+	// With replication-acks, the replicas sync while this node does. Otherwise awaitsAcks releases
+	// the reply, which must not happen before it can be sent.
+	first, early := uint64(0), l.srv.conf.ReplicationAcks() > 0
 	for _, c := range l.parked {
-		if (first == 0 || c.barrier < first) && l.x.awaitsAcks(c) {
+		if (first == 0 || c.barrier < first) && (early || c.barrier <= l.x.stable) && l.x.awaitsAcks(c) {
 			first = c.barrier
 		}
 	}
@@ -27,17 +27,17 @@ func (l *loop) watchAcks() {
 	})
 }
 
-// expireAcks fails the replies that have waited for replicas longer than replication-acks-timeout.
-// Replies that wait for the local disk keep waiting.
+// expireAcks fails the replies that have waited too long for replicas. Replies that wait for the
+// local disk keep waiting.
 func (l *loop) expireAcks() {
 	if len(l.parked) == 0 {
 		return
 	}
 	stable := l.x.store.Stable()
-	timeout := l.srv.conf.ReplicationAcksTimeout()
+	timeout, text := l.x.node.Replication.AcksTimeout()
 	for _, c := range l.parked {
 		if !c.removed && c.barrier <= stable && l.now.Sub(c.parkedAt) > timeout && l.x.awaitsAcks(c) {
-			c.fail(l.x.node, &c.unstable, resp.ErrNotAcked)
+			c.fail(l.x.node, &c.unstable, text)
 			c.barrier = 0
 		}
 	}

@@ -52,7 +52,7 @@ type conn struct {
 	group, unstable revocable
 	barrier         engine.Offset
 	store           *engine.Store // the store that barrier refers to
-	// needsAcks is set if the unstable replies also wait for replicas (replication-acks).
+	// needsAcks is set if the unstable replies also wait for replicas.
 	needsAcks bool
 	// everAuthenticated survives RESET, so that replies queued before it keep their limits.
 	everAuthenticated bool

@@ -470,6 +470,9 @@ func (x *executor) touch(c *conn, n *footprint) {
 	if n.keyspace {
 		c.barrier = max(c.barrier, x.store.End())
 	}
+	if n.world && n.write { // may be a store-wide change, which no rollback file could hold
+		x.node.Replication.Acks().RequireAfter(x.store.End())
+	}
 	if c.barrier > x.stable {
 		x.stable = x.store.Stable()
 		depends = depends || c.barrier > x.stable

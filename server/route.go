@@ -89,6 +89,9 @@ func (x *executor) routeQueued(c *conn, cmd *command.Command, n *footprint) verd
 // Commands wait briefly for a lease that is about to start.
 func (x *executor) fence(c *conn, cmd *command.Command, view *cluster.View, n *footprint) (redirect string, v verdict) {
 	member := view.Enabled()
+	if view.StoreMissing() && view.Self().Primary == "" && (n.keyspace || n.write || len(n.keys) > 0) && !x.serving {
+		return resp.ErrStoreMissing, proceed
+	}
 	if member && (view.Self().Primary != "" || len(n.keys) == 0 && !n.write && n.flags&(command.RunsCommands|command.UsesIndexes) == 0) {
 		return "", proceed
 	}

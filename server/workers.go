@@ -5,7 +5,6 @@ import (
 	"sync"
 
 	"github.com/cairndb/cairn/engine"
-	"github.com/cairndb/cairn/server/resp"
 )
 
 // workers is a pool of goroutines that run connections whose requests block. A job starts only
@@ -163,7 +162,8 @@ func (x *executor) waitSendable(ctx context.Context, store *engine.Store, c *con
 		return uncertainWriteReply(err)
 	}
 	if c.needsAcks && x.node.Replication.WaitAcked(ctx, c.barrier) != nil {
-		return resp.ErrNotAcked
+		_, text := x.node.Replication.AcksTimeout()
+		return text
 	}
 	return ""
 }

@@ -48,8 +48,9 @@ type Options struct {
 	// UncleanEpoch is nonzero if this node may have lost the tail of its log. See
 	// Group.SetUncleanEpoch.
 	UncleanEpoch uint64
-	// Lost is set if this node has lost its data. See Group.SetDataLost.
-	Lost bool
+	// Lost is set if this node has lost its data. See Group.SetDataLost. ServesAlone lets it
+	// serve a shard without replicas nevertheless.
+	Lost, ServesAlone bool
 	// Manual disables automatic failover: a failed primary is only replaced by an explicit request.
 	Manual bool
 	// Clock times leases. The default is Boottime.

@@ -64,8 +64,8 @@ type Holder struct {
 	// may have lost the tail of its log since.
 	released, uncleanEpoch uint64
 	// lost is set if this node has lost its data. It then holds no lease while its shard has other
-	// members, which may have the data.
-	lost bool
+	// members, which may have the data, or has slots, unless servesAlone is set.
+	lost, servesAlone bool
 }
 
 // ack records one voter's promises. until is the expiry time of the last renewal that counts. next
@@ -86,7 +86,7 @@ func NewHolder(node slotmap.NodeID, lease time.Duration, session uint64) *Holder
 // Learn installs a newer table. Promises made for a different grant are discarded.
 func (h *Holder) Learn(t *Table) {
 	s := t.ShardOf(h.node)
-	if s != nil && (s.Primary != h.node || s.Epoch == h.released || s.Strict && s.Epoch <= h.uncleanEpoch || h.lost && len(s.Members) > 1) || t.YieldedTo != "" {
+	if s != nil && (s.Primary != h.node || s.Epoch == h.released || s.Strict && s.Epoch <= h.uncleanEpoch || h.awaitsData(t, s)) || t.YieldedTo != "" {
 		s = nil
 	}
 	same := h.shard != nil && s != nil && h.shard.ID == s.ID && h.shard.Epoch == s.Epoch &&
@@ -96,6 +96,10 @@ func (h *Holder) Learn(t *Table) {
 		h.drop()
 	}
 	h.extend()
+}
+
+func (h *Holder) awaitsData(t *Table, s *Shard) bool {
+	return h.lost && (len(s.Members) > 1 || !h.servesAlone && t.SlotsOf(s.ID).Len() > 0)
 }
 
 func (h *Holder) drop() {

@@ -35,6 +35,7 @@ func newLeaseKeeper(g *Group) *leaseKeeper {
 		k.heldEpoch, k.returningUntil = s.Epoch, g.o.Clock.Now()+g.Lease()
 	}
 	k.holder.SetUncleanEpoch(g.o.UncleanEpoch)
+	k.holder.servesAlone = g.o.ServesAlone
 	k.holder.SetDataLost(g.o.Lost)
 	return k
 }
@@ -157,7 +158,7 @@ func (g *Group) SetUncleanEpoch(epoch uint64) {
 }
 
 // SetDataLost records whether this node has lost its data. If so, it holds no lease on a shard that
-// has other members.
+// has other members or, unless Options.ServesAlone is set, slots.
 func (g *Group) SetDataLost(lost bool) { g.lease.change(func(h *Holder) { h.SetDataLost(lost) }) }
 
 // change applies fn to the holder and makes the result take effect immediately.

@@ -7,7 +7,7 @@ import (
 	"github.com/cairndb/cairn/cluster/slotmap"
 )
 
-// TestHolderWithDataLoss checks that a primary without its data holds no lease, and is replaced, if
+// TestHolderWithDataLoss checks that a primary without its data holds no lease, and is replaced if
 // another member may have the data.
 func TestHolderWithDataLoss(t *testing.T) {
 	t.Parallel()
@@ -19,8 +19,13 @@ func TestHolderWithDataLoss(t *testing.T) {
 		h := NewHolder(nid(1), time.Second, 1)
 		h.SetDataLost(true)
 		h.Learn(table)
+		if _, holds := h.Begin(0); holds {
+			t.Errorf("%s: node requests a lease without its data", name)
+		}
+		h.servesAlone = true
+		h.Learn(table)
 		if _, holds := h.Begin(0); holds != (replicas == nil) {
-			t.Errorf("%s: node requests a lease = %v, want the opposite", name, holds)
+			t.Errorf("%s: a node that serves alone requests a lease = %v, want the opposite", name, holds)
 		}
 		g := &Group{}
 		g.view.Store(&View{Nodes: []Node{{ID: nid(1), Alive: true, Lost: true}}})

@@ -101,13 +101,18 @@ func (m *member) start(o *Options, changed func(), committed committedFunc) (err
 	return nil
 }
 
+// maxRaftTimeout limits the time until a dead leader is replaced. If that node was in an in-sync
+// set, its primary's replies wait for the next leader.
+const maxRaftTimeout = 500 * time.Millisecond
+
 func raftConfig(o *Options) *raft.Config {
 	c := raft.DefaultConfig()
 	c.LocalID = raft.ServerID(o.Self)
-	c.HeartbeatTimeout, c.ElectionTimeout = o.Election, o.Election
+	timeout := min(o.Election, maxRaftTimeout)
+	c.HeartbeatTimeout, c.ElectionTimeout = timeout, timeout
 	// Fencing does not depend on this timeout, so a shorter one would only make leaders on slow
 	// machines step down.
-	c.LeaderLeaseTimeout = o.Election
+	c.LeaderLeaseTimeout = timeout
 	c.CommitTimeout = o.Election / 2 // commitNotifier sends commits immediately
 	c.SnapshotThreshold, c.TrailingLogs = snapshotEvery, trailingLogs
 	c.ShutdownOnRemove = false
@@ -150,6 +155,14 @@ func (m *member) await(do func(*raft.Raft) raft.Future) error {
 // transfer transfers leadership to another voter.
 func (m *member) transfer() error {
 	return m.await(func(r *raft.Raft) raft.Future { return r.LeadershipTransfer() })
+}
+
+// TransferLeadership spares the Raft group an election if this node, which is about to shut down,
+// is its leader.
+func (g *Group) TransferLeadership() {
+	if m := g.member(); m != nil && m.isLeader() {
+		_ = m.transfer() // the other voters may be down too
+	}
 }
 
 func (m *member) isLeader() bool { return m.raft.State() == raft.Leader }

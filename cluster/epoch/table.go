@@ -222,6 +222,8 @@ type Founder struct {
 	Replicas []slotmap.NodeID
 	Epoch    uint64
 	Slots    []slotmap.Range
+	// Strict starts the replicas outside the in-sync set, until their primary awaits them.
+	Strict bool
 }
 
 // Form builds a Raft group's first table, resolving conflicting claims as gossip does (see
@@ -240,7 +242,7 @@ func Form(cluster slotmap.NodeID, founders []Founder) (*Table, error) {
 			return nil, rejection(Malformed)
 		}
 		members := append([]slotmap.NodeID{f.Primary}, f.Replicas...)
-		s := &Shard{ID: f.Shard, Primary: f.Primary, Epoch: f.Epoch, Members: sorted(members)}
+		s := &Shard{ID: f.Shard, Primary: f.Primary, Epoch: f.Epoch, Members: sorted(members), Strict: f.Strict}
 		if s.Epoch == 0 {
 			t.Epoch++
 			s.Epoch = t.Epoch

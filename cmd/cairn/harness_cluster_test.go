@@ -77,6 +77,9 @@ func replicated(t *testing.T, nodes []*testnode.Node, replicas int) {
 			if err != nil || !strings.Contains(v.Text, "cluster_group_state:") {
 				return fmt.Errorf("port %d has no Raft group: %v", n.Port, err)
 			}
+			if strings.Contains(v.Text, "cluster_promotion_blocked:") {
+				return fmt.Errorf("port %d is not in the in-sync set", n.Port)
+			}
 			if strings.Contains(v.Text, "cluster_group_voters:1\r") || strings.Contains(v.Text, "cluster_group_voters:2\r") {
 				// A Raft group of this size cannot survive a failure.
 				return fmt.Errorf("port %d: the Raft group is still growing", n.Port)

@@ -545,8 +545,7 @@ func (c *Config) ClusterMigrationBarrier() int { return int(migrationBarrier.of(
 // ClusterReplicaNoFailover reports whether automatic promotion of this node is disabled.
 func (c *Config) ClusterReplicaNoFailover() bool { return noFailover.of(c) }
 
-// ClusterReplicaValidityFactor returns the age, in node timeouts, of the oldest write that an
-// automatic failover may lose, or 0 for no limit.
+// ClusterReplicaValidityFactor returns 0 if an automatic failover may lose any number of writes.
 func (c *Config) ClusterReplicaValidityFactor() int { return int(validityFactor.of(c)) }
 
 // ClusterBusSecret returns the secret that encrypts and authenticates the bus, or "".

@@ -264,7 +264,7 @@ var clusterDirectives = []*Directive{
 	boolean("cluster-replica-no-failover", "no", Hot).alias("cluster-slave-no-failover").
 		doc(topicCluster, "Never promote this replica automatically"),
 	number("cluster-replica-validity-factor", "10", 0, maxInt, Hot).alias("cluster-slave-validity-factor").
-		doc(topicCluster, "Limits the age of the writes that an automatic failover can lose; see below"),
+		doc(topicCluster, "0 lets an automatic failover lose more than one second of writes; see below"),
 	memory("cluster-link-sendbuf-limit", "0", 0, maxLong, Hot|Ignored),
 	boolean("cluster-keyspace-events", "no", Hot|CairnOnly).
 		doc(topicCluster, "Deliver keyspace notifications to subscribers on all nodes"),

@@ -18,7 +18,7 @@ var (
 	peerUnreachable = gauge("cairn_cluster_peer_unreachable", "1 for each of up to 16 members that do not respond on the cluster bus", "cluster_id", "peer_id", "peer")
 	slotsOpen       = gauge("cairn_cluster_slots_open", "1 while a slot is open for a key-by-key migration")
 	shardReplicas   = gauge("cairn_shard_replicas", "On a primary with slots: its replicas, in a cluster including those that are down", "cluster_id")
-	liveReplicas    = gauge("cairn_shard_live_replicas", "On a primary with slots: synced replicas that have responded in the last 5 seconds", "cluster_id")
+	liveReplicas    = gauge("cairn_shard_live_replicas", "On a primary with slots: in-sync replicas that have responded in the last 5 seconds", "cluster_id")
 	tooFewReplicas  = gauge("cairn_shard_too_few_replicas", "On a primary with slots: 1 while replication-acks or min-replicas-to-write makes writes fail", "cluster_id")
 )
 
@@ -69,7 +69,7 @@ func (s *scrape) countReplicas(view *cluster.View) (known, live int) {
 	}
 	members := view.Replicas(view.Self().ID)
 	for _, m := range members {
-		if l := m.Link(links); l != nil && l.State == replication.Online && l.Lag <= maxLiveLag {
+		if l := m.Link(links); l != nil && l.State == replication.Online && l.Lag <= maxLiveLag && s.node.Replication.Acks().Counts(l.NodeID) {
 			live++
 		}
 	}

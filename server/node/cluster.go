@@ -54,18 +54,9 @@ func (r clusterRole) Terms() []wal.Term { return r.Store().Log().Terms() }
 
 func (r clusterRole) SyncLog() error { return r.node.CurrentStore().Log().Sync() }
 
-func (r clusterRole) SyncReplica(ctx context.Context, id string, off uint64) error {
-	return r.Acks().WaitAll(ctx, off, []string{id}, replication.Synced)
-}
+func (r clusterRole) Synced() uint64 { return r.node.CurrentStore().Log().Synced() }
 
-func (r clusterRole) SetAckRule(rule replication.Rule) {
-	if rule.Bound && rule.Members == 0 {
-		r.mark.reset() // a new term may start, in which the previous term's offsets refer to different data
-	}
-	r.Acks().SetRule(rule)
-}
-
-func (r clusterRole) AskStable() { r.Acks().RequestOnce() }
+func (r clusterRole) Progress(id string) replication.Progress { return r.Acks().Progress(id) }
 
 func (r clusterRole) AwaitScripts() { r.node.AwaitScripts() }
 

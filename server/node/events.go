@@ -184,7 +184,7 @@ func (e *Events) takeFinal() (batch []eventBatch, lost int) {
 	if n.Cluster != nil && n.View().Self().Primary == "" && !n.Cluster.MayReply() {
 		return nil, 0
 	}
-	stable, acks, ready := e.store.Stable(), n.Config.ReplicationAcks() > 0 && !e.store.Following(), 0
+	stable, acks, ready := e.store.Stable(), n.Replication.needsAcks(e.store), 0
 	final := func(end engine.Offset) bool { return end <= stable && (!acks || n.Replication.Acked(end)) }
 	for ready < len(e.queue) && final(e.queue[ready].end) {
 		e.bytes -= e.queue[ready].Size()

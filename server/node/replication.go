@@ -24,7 +24,6 @@ import (
 type Replication struct {
 	*replication.Manager
 	node *Node
-	mark watermark
 	good goodReplicas
 	RDB  *RDBSender
 	// Promotions counts how often the node has become a primary.
@@ -67,7 +66,7 @@ func newReplication(n *Node) *Replication {
 		return nil
 	})
 	n.Config.OnChange([]string{"replication-acks"}, func() error {
-		r.mark.reset()
+		r.Acks().ForgetReleases()
 		return nil
 	})
 	return r
@@ -168,7 +167,7 @@ func (r *Replication) WriteRejection() string {
 	if r.node.Store.Following() {
 		return resp.ErrReadOnly
 	}
-	if r.tooFewReplicas() {
+	if r.Acks().Stalled() || r.tooFewReplicas() {
 		return resp.ErrNoReplicas
 	}
 	return ""
@@ -211,59 +210,62 @@ func (g *goodReplicas) count(m *replication.Manager, lag time.Duration) int {
 	return int(g.n.Load())
 }
 
-// watermark is the highest offset ever acknowledged by the replicas that replication-acks requires.
-// An offset stays acknowledged even if those replicas later disconnect.
-type watermark struct{ off atomic.Uint64 }
+// NeedsAcks reports whether replies may have to wait for replicas. That applies to writes, and to
+// reads of unacknowledged data. A reply that is already waiting keeps doing so even if the node
+// becomes a replica.
+func (r *Replication) NeedsAcks() bool { return r.needsAcks(r.node.Store) }
 
-func (w *watermark) reset() { w.off.Store(0) }
-
-func (w *watermark) raise(to engine.Offset) engine.Offset {
-	for {
-		old := w.off.Load()
-		if old >= to || w.off.CompareAndSwap(old, to) {
-			return max(old, to)
-		}
-	}
+func (r *Replication) needsAcks(store *engine.Store) bool {
+	return (r.node.Cluster != nil || r.node.Config.ReplicationAcks() > 0) && !store.Following()
 }
 
-// NeedsAcks reports whether replies must wait for replicas. That applies to writes, and to reads of
-// unacknowledged data. A reply that is already waiting keeps doing so even if the node becomes a
-// replica.
-func (r *Replication) NeedsAcks() bool {
-	return r.node.Config.ReplicationAcks() > 0 && !r.node.Store.Following()
+// Acked reports whether the replicas allow a reply that depends on the log up to off: they have it,
+// or replication-acks is 0 and they are within their lag limit. The caller must then send the reply
+// without another wait.
+func (r *Replication) Acked(off engine.Offset) bool { return r.Acks().Released(off) || r.release(off) }
+
+func (r *Replication) release(off engine.Offset) bool {
+	return r.Acks().Release(off, r.node.CurrentStore().Log().Written(), r.node.Config.ReplicationAcks())
 }
 
-// Acked reports whether the number of replicas required by replication-acks have the log up to off.
-func (r *Replication) Acked(off engine.Offset) bool {
-	n := r.node.Config.ReplicationAcks()
-	return n == 0 || r.mark.off.Load() >= off || r.mark.raise(r.Acks().Reached(n, replication.Stable)) >= off
-}
-
-// OnAcked calls fn once when Acked(off) has become true; see replication.Acks.
+// OnAcked calls fn once, when Acked(off) is worth another call; see replication.Acks.
 func (r *Replication) OnAcked(off engine.Offset, fn func()) (cancel func() bool) {
-	return r.Acks().OnAcked(off, max(1, r.node.Config.ReplicationAcks()), replication.Stable, func(error) { fn() })
+	return r.Acks().OnReleasable(off, r.node.Config.ReplicationAcks(), func(error) { fn() })
+}
+
+// AcksTimeout returns how long a reply waits for Acked, and the error that then replaces it.
+func (r *Replication) AcksTimeout() (time.Duration, string) {
+	if r.node.Config.ReplicationAcks() == 0 {
+		return replication.StallTimeout, resp.ErrLagging
+	}
+	return r.node.Config.ReplicationAcksTimeout(), resp.ErrNotAcked
 }
 
 // acksRecheckInterval is how often a wait checks whether replication-acks has been lowered.
 const acksRecheckInterval = 100 * time.Millisecond
 
-// WaitAcked waits until Acked(off) is true. It returns an error if that takes longer than
-// replication-acks-timeout.
+// WaitAcked waits until Acked(off) is true. It returns an error after AcksTimeout.
 func (r *Replication) WaitAcked(ctx context.Context, off engine.Offset) error {
-	ctx, cancel := context.WithTimeout(ctx, r.node.Config.ReplicationAcksTimeout())
+	if r.Acked(off) {
+		return nil
+	}
+	timeout, _ := r.AcksTimeout()
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	for !r.Acked(off) {
-		attempt, done := context.WithTimeout(ctx, acksRecheckInterval)
-		_, err := r.Acks().Wait(attempt, off, r.node.Config.ReplicationAcks(), replication.Stable)
-		ended := attempt.Err() == nil || ctx.Err() != nil
-		done()
-		switch {
-		case err == nil:
-			r.mark.raise(off)
+	for {
+		var err error
+		ready := make(chan error, 1)
+		unregister := r.Acks().OnReleasable(off, r.node.Config.ReplicationAcks(), func(err error) { ready <- err })
+		select {
+		case err = <-ready:
+		case <-time.After(acksRecheckInterval):
+		case <-ctx.Done():
+			err = ctx.Err()
+		}
+		if unregister(); r.Acked(off) {
 			return nil
-		case ended && !r.Acked(off):
+		} else if err != nil {
 			return err
 		}
 	}
-	return nil
 }

@@ -69,13 +69,17 @@ var (
 	errLeaseLost  = errors.New(resp.ErrWriteUncertain + "this node's lease has expired")
 )
 
+func (h searchHost) BeginStoreWide(store *engine.Store) {
+	h.n.Replication.Acks().RequireAfter(store.End())
+}
+
 func (h searchHost) WaitFinal(ctx context.Context, store *engine.Store, offset engine.Offset) error {
 	n := h.n
 	if err := waitStable(ctx, store, offset); err != nil {
 		return err
 	}
 	r := n.Replication
-	if n.Config.ReplicationAcks() > 0 && !store.Following() && !r.Acked(offset) && r.WaitAcked(ctx, offset) != nil {
+	if r.needsAcks(store) && r.WaitAcked(ctx, offset) != nil {
 		return cmp.Or(ctx.Err(), errNotAcked)
 	}
 	if !n.mayReply() {

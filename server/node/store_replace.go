@@ -76,7 +76,7 @@ func (n *Node) replaceStore(_ context.Context, swap func(dir string, o engine.Op
 	n.Events.configure()
 	close(n.opening)
 	n.opening = nil
-	n.Replication.mark.reset()
+	n.Replication.Acks().ForgetReleases()
 	n.storeMu.Unlock()
 	return store, swapErr
 }

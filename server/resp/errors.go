@@ -59,6 +59,8 @@ const (
 	// ErrNotAcked is for writes that were applied on this node but may be lost in a failover.
 	// MIGRATE compares another node's reply with this text, so it must not change.
 	ErrNotAcked = "NOREPLICAS The write may or may not stand: fewer replicas than replication-acks asks for have acknowledged it in time."
+	// ErrLagging is ErrNotAcked without replication-acks.
+	ErrLagging = "NOREPLICAS The write may have been applied: an in-sync replica lags, and the Raft group has not removed it in time."
 
 	// ErrSubscribed follows the name of a command that a RESP2 connection cannot use while it is
 	// subscribed.
@@ -75,6 +77,7 @@ const (
 	ErrNodeStopping   = "CLUSTERDOWN This node is shutting down; the request was not executed"
 	ErrSlotUnserved   = "CLUSTERDOWN Hash slot not served"
 	ErrSuperseded     = "CLUSTERDOWN This node is superseded: the cluster was recovered without it. Connect to another node"
+	ErrStoreMissing   = "CLUSTERDOWN This node has started without its store. Check that its volume is mounted, or see cairn cluster status"
 	ErrReadsOnly      = "CLUSTERDOWN The cluster is down and only accepts read commands"
 	ErrMaxClients     = "ERR max number of clients reached"
 	// TooManyClients is the format of the error for CONFIG SET maxclients. Its argument is the

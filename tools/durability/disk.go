@@ -106,10 +106,6 @@ func (r *round) wipeData(m int) error {
 	if !r.claimDisk(m, wiped) {
 		return errSkipped
 	}
-	// Without a current copy, it is the erasure that loses the writes, and not the failover.
-	if r.self(m).Primary == "" && !r.hasCurrentCopy(without(r.shardOf(m), r.reserved...)) {
-		r.report.forced[m] = true
-	}
 	return errors.Join(r.erase(m, "nodes.conf"), r.start(m))
 }
 

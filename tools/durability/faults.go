@@ -41,7 +41,7 @@ var catalog = []fault{
 	{"restart-all", graceful, 2, (*round).restartAll},
 	{"slow-link", graceful, 5, (*round).slowLink},
 	{"unequal", graceful, 2, onReplica((*round).unequal)},
-	{"wait", graceful, 1, (*round).outlastValidity},
+	{"wait", graceful, 1, (*round).outlast},
 	{"move", graceful, 5, (*round).move},
 	{"reshard", graceful, 4, (*round).reshard},
 	{"promote", graceful, 1, onReplica((*round).requestFailover)},

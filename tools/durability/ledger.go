@@ -184,11 +184,12 @@ func (l *Ledger) write(ctx context.Context, cl *lincheck.Client, wait bool, batc
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	addrs := l.cluster.Addrs() // a node's port can change during the request
+	sent := time.Now()
 	r := cl.Do(ctx, commands...)
 	if r.Outcome != lincheck.Acknowledged {
 		return errors.New("the write was not acknowledged")
 	}
-	l.recordAcks(max(slices.Index(addrs, r.By), slices.Index(l.cluster.Addrs(), r.By)), batch)
+	l.recordAcks(max(slices.Index(addrs, r.By), slices.Index(l.cluster.Addrs(), r.By)), sent, batch)
 	if !wait {
 		return nil
 	}
@@ -205,12 +206,12 @@ func (l *Ledger) write(ctx context.Context, cl *lincheck.Client, wait bool, batc
 	return nil
 }
 
-func (l *Ledger) recordAcks(machine int, batch []*entry) {
+func (l *Ledger) recordAcks(machine int, sent time.Time, batch []*entry) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.acknowledged += len(batch)
 	for _, e := range batch {
-		e.ack = &ack{key: e.key, version: e.written, at: time.Now(), by: machine}
+		e.ack = &ack{key: e.key, version: e.written, sent: sent, at: time.Now(), by: machine}
 		l.acks = append(l.acks, e.ack)
 	}
 }

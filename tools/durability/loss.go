@@ -17,11 +17,11 @@ var (
 
 // ack is an acknowledged write.
 type ack struct {
-	key     string
-	version version
-	at      time.Time
-	by      int // the machine
-	fate    fate
+	key      string
+	version  version
+	sent, at time.Time // the node released the reply between these times
+	by       int       // the machine
+	fate     fate
 	// missed is set if a later read has returned the previous version.
 	missed bool
 }
@@ -50,37 +50,32 @@ func checkLossless(acks []*ack, round *Report) error {
 	return nil
 }
 
-// idleGap is the pause between two writes from which a shard counts as having accepted none.
-const idleGap = 2 * time.Second
-
-// checkBounded checks the second promise. A failover loses the tail of a primary's writes, so the
-// time from the first to the last of them is a lower bound for the age of the missing data.
+// checkBounded checks the second promise. A failover loses the tail of a primary's writes, which
+// must all have been acknowledged within maxLoss of the first.
 func checkBounded(acks []*ack, round *Report) error {
-	type tail struct {
-		first, last *ack
-		age         time.Duration
-	}
-	tails := make(map[int]*tail)
+	tails := make(map[int]*ack) // the first lost write, by machine
 	owners := make(map[uint16]int)
 	for _, a := range acks {
 		if owner, ok := owners[slotOf(a.key)]; ok && owner != a.by {
 			delete(tails, owner) // whatever it loses next belongs to another failover
 		}
 		owners[slotOf(a.key)] = a.by
-		switch t := tails[a.by]; {
-		case a.fate == undecided || round.forced[a.by]:
+		switch first := tails[a.by]; {
+		case a.fate == undecided || round.forced[a.by] || round.wasUnsynced(a):
 		case a.fate == survived:
 			delete(tails, a.by)
-		case t == nil:
-			tails[a.by] = &tail{first: a, last: a}
-		default:
-			if gap := a.at.Sub(t.last.at); gap < idleGap {
-				t.age += gap
-			}
-			if t.last = a; round.maxLoss > 0 && t.age > round.maxLoss {
-				return fmt.Errorf("%w: more than %v, from %v to %v", ErrUnboundedLoss, round.maxLoss, t.first, a)
-			}
+		case first == nil:
+			tails[a.by] = a
+		case round.maxLoss > 0 && a.sent.Sub(first.at) > round.maxLoss:
+			return fmt.Errorf("%w: more than %v, from %v to %v", ErrUnboundedLoss, round.maxLoss, first, a)
 		}
 	}
 	return nil
+}
+
+// wasUnsynced reports whether appendfsync has allowed a power failure to lose a write.
+func (r *Report) wasUnsynced(a *ack) bool { return slices.ContainsFunc(r.unsynced, a.within) }
+
+func (a *ack) within(e erasure) bool {
+	return e.machine == a.by && a.at.After(e.from) && a.at.Before(e.to)
 }

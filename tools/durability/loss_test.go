@@ -12,8 +12,7 @@ func TestCheckBounded(t *testing.T) {
 	for history, violates := range map[string]bool{
 		"sxxxxo":        false,
 		"sxxxxxo":       true,
-		"xxx      xx":   false,
-		"xxx      xxx":  true,
+		"xxx      x":    true,
 		"xxx?xxx":       true,
 		"xxxxsxxxx":     false,
 		"xxxxoxxxx":     false,
@@ -22,7 +21,7 @@ func TestCheckBounded(t *testing.T) {
 		var acks []*ack
 		for i, c := range history {
 			if a, ok := map[rune]ack{'x': {fate: lost}, 's': {fate: survived}, '?': {}, 'o': {fate: survived, by: 1}}[c]; ok {
-				a.at = time.Unix(int64(i), 0)
+				a.sent, a.at = time.Unix(int64(i), 0), time.Unix(int64(i), 0)
 				acks = append(acks, &a)
 			}
 		}

@@ -42,6 +42,7 @@ func (r *round) powerOff(m int) error {
 	r.Testbed.PowerOff(m)
 	if !r.syncAlways {
 		r.noteErased(m, time.Now().Add(-unsyncedPeriod))
+		r.report.unsynced = append(r.report.unsynced, r.report.erased[len(r.report.erased)-1])
 	}
 	return nil
 }
@@ -90,19 +91,22 @@ func (r *round) killAll(context.Context) error {
 	return nil
 }
 
-// blackout cuts the power of all machines for longer than a replica stays valid. One primary does
-// not return. No replica falls behind, because no primary accepts writes meanwhile.
+// blackout cuts the power of all machines for a long time. One primary does not return.
+// No replica falls behind, because no primary accepts writes meanwhile.
 func (r *round) blackout(ctx context.Context) (err error) {
 	behind, lost := maps.Clone(r.behind), r.anyShard().primary()
 	for _, m := range r.running(r.inUse) {
 		err = errors.Join(err, r.powerOff(m))
 	}
 	r.behind, behind[lost] = behind, true
-	return errors.Join(err, r.outlastValidity(ctx), r.start(r.shuffled(without(r.inUse, lost))...))
+	return errors.Join(err, r.outlast(ctx), r.start(r.shuffled(without(r.inUse, lost))...))
 }
 
-// outlastValidity lets the faults so far persist for longer than the period of bounded loss.
-func (r *round) outlastValidity(ctx context.Context) error { return wake.Sleep(ctx, r.validity*3/2) }
+// longFault exceeds the period of bounded loss and the timeouts of the nodes by far.
+const longFault = 15 * time.Second
+
+// outlast lets the faults so far persist for a long time.
+func (r *round) outlast(ctx context.Context) error { return wake.Sleep(ctx, longFault) }
 
 // restartAll shuts all nodes down and starts them again, both in random order.
 func (r *round) restartAll(ctx context.Context) (err error) {
@@ -161,8 +165,8 @@ func (r *round) swapStale(ctx context.Context) error {
 			r.halt(m)
 		}
 	}
-	r.congest(ctx, s.primary(), 2*r.validity)
-	err := r.outlastValidity(ctx)
+	r.congest(ctx, s.primary(), longFault*4/3)
+	err := r.outlast(ctx)
 	r.halt(s.primary())
 	return errors.Join(err, r.start(s.replicas()...), wake.Sleep(ctx, 2*failoverTime))
 }

@@ -91,10 +91,6 @@ func (r *round) endWait(ctx context.Context, seed int) error {
 		case len(words) == 0:
 		case len(words) == 5 && words[2] == "failover":
 			return r.force(ctx, seed, words[3], words[4])
-		case len(words) > 3 && words[2] == "redis://"+r.addr(r.destroyed):
-			if err = r.justifyLoss(true); err == nil {
-				r.request(r.destroyed, words[3:]...)
-			}
 		default:
 			return fmt.Errorf("the status suggests %q", s.Waiting.AcceptLoss)
 		}
@@ -102,9 +98,9 @@ func (r *round) endWait(ctx context.Context, seed int) error {
 	return err
 }
 
-// force promotes a replica of the destroyed node, with --force or --takeover.
+// force promotes the destroyed node or one of its replicas, with --force or --takeover.
 func (r *round) force(ctx context.Context, seed int, replica, flag string) error {
-	if r.self(slices.Index(r.Cluster.Addrs(), replica)).Primary != r.destroyedID {
+	if replica != r.addr(r.destroyed) && r.self(slices.Index(r.Cluster.Addrs(), replica)).Primary != r.destroyedID {
 		return fmt.Errorf("%s needs %s, although the disk of its primary is intact", replica, flag)
 	}
 	if err := r.justifyLoss(flag == "--takeover"); err != nil {

@@ -32,7 +32,7 @@ func (l *Ledger) checkSaved(ctx context.Context, acks []*ack, round *Report) (er
 			continue
 		}
 		l.lost++
-		if !slices.ContainsFunc(round.erased, func(e erasure) bool { return e.machine == a.by && a.at.After(e.from) && a.at.Before(e.to) }) {
+		if !slices.ContainsFunc(round.erased, a.within) {
 			discarded[a.by] = append(discarded[a.by], a)
 		}
 	}

@@ -71,7 +71,7 @@ type round struct {
 func (r *Run) newRound(scripted bool) *round {
 	return &round{
 		Run: r, scripted: scripted, focus: pick(r.rng, r.shards), inUse: members(r.shards),
-		report:  Report{Lossless: true, maxLoss: r.validity, forced: make(map[int]bool), impaired: make(map[int]bool), dataDir: r.Testbed.DataDir},
+		report:  Report{Lossless: true, maxLoss: r.maxLoss, forced: make(map[int]bool), impaired: make(map[int]bool), dataDir: r.Testbed.DataDir},
 		stopped: make(map[int]bool), full: make(map[int]bool), flips: make(map[int][]Flip), destroyed: none,
 		hindered: make(map[int]bool), behind: make(map[int]bool),
 	}

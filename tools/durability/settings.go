@@ -13,9 +13,8 @@ type settings struct {
 	acks       int
 	syncAlways bool
 	evicts     bool
-	// validity is the period whose writes an automatic failover may lose, or 0 if there is no
-	// bound.
-	validity time.Duration
+	// maxLoss is the period whose writes an automatic failover may lose, or 0 if there is no bound.
+	maxLoss time.Duration
 }
 
 func readSettings(c lincheck.Cluster) (settings, error) {
@@ -29,8 +28,8 @@ func readSettings(c lincheck.Cluster) (settings, error) {
 		acks: number("replication-acks"), syncAlways: v.Field("appendfsync").Text == "always",
 		evicts: v.Field("maxmemory-policy").Text != "noeviction",
 	}
-	if factor := number("cluster-replica-validity-factor"); factor > 0 {
-		s.validity = time.Duration(factor*number("cluster-node-timeout")+1000*number("repl-ping-replica-period")) * time.Millisecond
+	if number("cluster-replica-validity-factor") > 0 {
+		s.maxLoss = time.Second
 	}
 	return s, err
 }

@@ -77,7 +77,7 @@ func awaitReplicas(t *testing.T, nodes []*testnode.Node) {
 			if err != nil {
 				return false
 			}
-			if info["role"] == "slave" && info["master_link_status"] == "up" {
+			if info["role"] == "slave" && info["master_link_status"] == "up" && !strings.Contains(do(t, n, "CLUSTER", "INFO"), "cluster_promotion_blocked:") {
 				up++
 			}
 			// The Raft group may not have recorded both replicas yet.

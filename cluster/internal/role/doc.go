@@ -7,11 +7,9 @@
 //	lease.go        holds the state that commands check: leading, fenced, and the lease deadlines
 //	state.go        computes the next step toward the desired role, and when a log term starts
 //	keeper.go       executes those steps, and makes failover offers
-//	insync.go       computes which replicas a primary's writes wait for
-//	lag.go          measures the age of the writes that each replica lacks
-//	exclusion.go    computes the in-sync set if writes wait for no replica
+//	insync.go       computes the in-sync set, and the replicas that a primary awaits
 //	insync_loop.go  applies those rules and requests changes to the in-sync set
-//	shutdown.go     records which replicas have a stopping primary's last write
+//	shutdown.go     keeps a graceful shutdown from losing writes
 //	resume.go       compares a restarted primary's log with those of its replicas
 //
 // Every role change (by the keeper's loop, an offer or a handover) holds Keeper's lock and uses the

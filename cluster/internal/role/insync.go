@@ -1,96 +1,95 @@
 package role
 
 import (
+	"maps"
 	"slices"
+	"time"
 
 	"github.com/cairndb/cairn/cluster/epoch"
 	"github.com/cairndb/cairn/cluster/slotmap"
+	"github.com/cairndb/cairn/replication"
+)
+
+const (
+	// leaveLag is the lag at which a replica leaves the set. The rest of replication.MaxLag is for
+	// the grant, so that replies need not wait. disconnectedLag applies to a disconnected replica.
+	leaveLag        = replication.MaxLag * 3 / 4
+	disconnectedLag = 100 * time.Millisecond
+	// joinLag is the largest lag at which a replica starts to join.
+	joinLag = replication.MaxLag / 4
+
+	// A replica that is too slow again and again waits between minRejoinDelay and maxRejoinDelay
+	// before it rejoins. steadyPeriod in the set ends that.
+	minRejoinDelay = time.Second
+	maxRejoinDelay = 30 * time.Second
+	steadyPeriod   = time.Minute
 )
 
 // inSync is the state machine with which a primary maintains its shard's in-sync set. It reads no
-// clock and does no I/O. Times are in milliseconds.
+// clock and does no I/O.
 //
-// With replication-acks, an acknowledged write survives every failover. The in-sync set, which is
-// part of the Raft group's table, lists the replicas that hold every acknowledged write, and the
-// Raft group promotes only those. The primary follows these rules:
+// The Raft group promotes only members of the set. The invariant is that the primary *awaits* every
+// replica that is a member, or can still become one: replies wait for it as replication.Rule
+// specifies, and so do key-by-key migrations.
 //
-//   - A write is acknowledged when all members of the set have it and the set is at least as large
-//     as replication-acks.
-//   - A replica leaves the set through a grant, and writes wait for it until the grant is known. A
-//     replica stays if the set would become too small, because nothing could be acknowledged
-//     without it either.
-//   - Writes wait for a replica before it joins the set. It may join once it has reached the offset
-//     at which the waiting started, because all writes acknowledged without it precede that offset.
-//   - A grant with an unknown outcome may still be committed, so writes wait for the replicas that
-//     it would add until the shard's revision changes. A new primary process first commits a grant
-//     of its own, which invalidates any outstanding grants of its predecessor.
+//   - A replica leaves through a grant, and is awaited until the grant is known. With
+//     replication-acks, it stays if the set would become too small to acknowledge anything.
+//   - A replica is awaited before it joins. It may join once it has synced the log up to the offset
+//     at which the waiting started, because everything that happened without it precedes that.
+//   - A grant with an unknown outcome may still be committed, so the replicas that it would add are
+//     awaited until the shard's revision changes.
+//   - An earlier process may have requested any grant, so all replicas are awaited until the
+//     revision first changes. The primary requests a grant of its own for that.
 type inSync struct {
 	shard *epoch.Shard // from the table; nil if this node is not a primary
 	// knowsAllGrants is set once this process knows of every grant that can still be committed.
 	knowsAllGrants bool
 	// requested is a grant whose outcome is unknown.
-	requested *inSyncGrant
-	// outdated is set if a rejection has shown that shard is not the latest revision.
-	outdated  bool
+	requested *epoch.Request
 	joining   map[slotmap.NodeID]*joining
-	returning map[slotmap.NodeID]*returning
-	progress  map[slotmap.NodeID]*progress
-	// upAt holds the shard's revision when each replica was last seen running.
-	upAt    map[slotmap.NodeID]uint64
-	lastEnd uint64
+	backoffs  map[slotmap.NodeID]backoff
 }
 
-// inSyncGrant is a request for a new in-sync set, conditional on the shard's epoch and revision.
-type inSyncGrant struct {
-	shard           epoch.ShardID
-	epoch, revision uint64
-	set             []slotmap.NodeID
-	strict          bool
-}
-
-// joining is a replica that writes wait for so that it can join the set.
+// joining is a replica that is awaited so that it can join the set.
 type joining struct {
-	since int64
-	// target is the log offset that the replica must reach. It is sampled in the step after the
+	// target is the log offset that the replica must sync. It is sampled in the step after the
 	// waiting started.
 	target uint64
 	begun  bool
 }
 
-// progress tracks a replica's lag: target was the end of the log at time since, and the replica has
-// not reached it yet.
-type progress struct {
-	target       uint64
-	since        int64
-	disconnected bool // the replica is disconnected
+// backoff keeps a slow replica from joining and leaving all the time.
+type backoff struct {
+	until, nextDelay, joinedAt time.Duration
 }
 
-// replicaAt is a connected replica and its acknowledged offset.
-type replicaAt struct {
-	id     slotmap.NodeID
-	stable uint64
+// replica is the state of a replica at one step.
+type replica struct {
+	replication.Progress
+	// barred is set if it must not be a member, however current it is. neverElected is one reason.
+	barred, neverElected bool
+	// stopping is set if it has announced its shutdown.
+	stopping bool
+	// lacksMarks is set if it lacks the primary's SETSLOT marks.
+	lacksMarks bool
 }
 
-// inSyncGoals holds replication-acks (want), and how long a replica may lag (maxLag) or be
-// disconnected before it leaves the set.
-type inSyncGoals struct {
-	want                 int
-	maxLag, disconnected int64
-	// exclude requests the removal of the absent replicas although want is 0. See exclusion.go.
-	exclude bool
-	absent  []slotmap.NodeID
-	// lags classifies each replica's lag, and down lists those that are not running. Both are empty
-	// if cluster-replica-validity-factor is 0.
-	lags map[slotmap.NodeID]lag
-	down []slotmap.NodeID
-}
-
-// inSyncRule lists the replicas that writes wait for. If bound is false, every replica counts.
-// members is the size of the set.
-type inSyncRule struct {
-	bound   bool
-	wait    []slotmap.NodeID
-	members int
+// inSyncInputs is the state on which a step is based.
+type inSyncInputs struct {
+	now time.Duration
+	// end is the end of the log, sampled while the previous step's rule was in effect.
+	end      uint64
+	replicas map[slotmap.NodeID]replica
+	// acks is replication-acks, and leaveLag the lag at which a connected replica leaves the set.
+	acks     int
+	leaveLag time.Duration
+	// anyLag is set if no lag keeps a replica out of the set.
+	anyLag bool
+	// leased is set if the primary holds its lease. Otherwise it may be about to be replaced, and
+	// releases nothing that would justify a removal.
+	leased bool
+	// demanded is set if a client waits for replicas, which ends their backoffs.
+	demanded bool
 }
 
 // learn updates the shard from the table. s is nil if this node is not its primary.
@@ -98,139 +97,135 @@ func (m *inSync) learn(s *epoch.Shard) {
 	switch {
 	case s == nil:
 		*m = inSync{}
-		return
 	case m.shard == nil || m.shard.ID != s.ID || m.shard.Epoch != s.Epoch:
-		*m = inSync{joining: make(map[slotmap.NodeID]*joining), progress: make(map[slotmap.NodeID]*progress)}
-		m.returning, m.upAt = make(map[slotmap.NodeID]*returning), make(map[slotmap.NodeID]uint64)
-	case m.requested != nil && s.Revision != m.requested.revision:
+		*m = inSync{
+			knowsAllGrants: len(s.Members) == 1,
+			joining:        make(map[slotmap.NodeID]*joining), backoffs: make(map[slotmap.NodeID]backoff),
+		}
+	case s.Revision != m.shard.Revision:
 		m.requested, m.knowsAllGrants = nil, true
 	}
-	m.outdated = m.outdated && s.Revision == m.shard.Revision
 	m.shard = s
 }
 
-// rejected records that the outstanding request was definitively rejected.
-func (m *inSync) rejected() { m.requested, m.outdated = nil, true }
-
-// set returns the replicas that are known to be in sync.
-func (m *inSync) set() []slotmap.NodeID {
-	if !m.shard.Strict {
-		return nil
-	}
-	return m.shard.InSync
+// replicas returns the shard's replicas, in ascending order like all lists below.
+func (m *inSync) replicas() []slotmap.NodeID {
+	return without(m.shard.Members, []slotmap.NodeID{m.shard.Primary})
 }
 
-// step returns the grant to request, or nil, and the rule for writes from now on. end is the end of
-// the log, sampled while the previous step's rule was in effect.
-func (m *inSync) step(now int64, g inSyncGoals, end uint64, replicas []replicaAt) (*inSyncGrant, inSyncRule) {
-	if m.shard == nil {
-		return nil, inSyncRule{bound: true}
+// set returns the replicas that the table allows to be promoted.
+func (m *inSync) set() []slotmap.NodeID {
+	return slices.DeleteFunc(m.replicas(), func(id slotmap.NodeID) bool { return !m.shard.Eligible(id) })
+}
+
+// awaited returns the replicas that are in the set or can still get there.
+func (m *inSync) awaited() []slotmap.NodeID {
+	if !m.knowsAllGrants {
+		return m.replicas()
 	}
-	at := make(map[slotmap.NodeID]uint64, len(replicas))
-	for _, r := range replicas {
-		if m.shard.Has(r.id) && r.id != m.shard.Primary {
-			at[r.id] = r.stable
+	ids := union(m.set(), slices.Collect(maps.Keys(m.joining)))
+	if m.requested != nil {
+		ids = union(ids, m.requested.InSync)
+	}
+	return ids
+}
+
+// size returns the number of members on which replication-acks can rely.
+func (m *inSync) size() int {
+	switch {
+	case !m.knowsAllGrants:
+		return 0
+	case m.requested != nil:
+		return min(len(m.set()), len(m.requested.InSync))
+	}
+	return len(m.set())
+}
+
+// step advances the joining replicas, and sets requested if the set should change.
+func (m *inSync) step(in *inSyncInputs) {
+	ready := m.join(in)
+	if m.requested != nil {
+		return
+	}
+	set := m.set()
+	next := union(slices.DeleteFunc(m.set(), func(id slotmap.NodeID) bool { return in.leased && in.mustLeave(id) }), ready)
+	if len(next) < in.acks {
+		next = union(set, ready)
+	}
+	if m.knowsAllGrants && m.shard.Strict && slices.Equal(next, set) {
+		return
+	}
+	m.requested = setRequest(m.shard, next)
+	for _, id := range without(set, next) {
+		if r := in.replicas[id]; r.Linked && !r.barred && !r.stopping {
+			m.backOff(id, in.now)
 		}
 	}
-	if g.want == 0 {
-		clear(m.joining)
-		m.exclude(g, end, at)
-		return m.requested, inSyncRule{}
+	for _, id := range ready {
+		m.backoffs[id] = backoff{nextDelay: m.backoffs[id].nextDelay, joinedAt: in.now}
 	}
-	clear(m.returning)
-	ready := m.join(now, g, end, at)
-	m.measure(now, end, at)
-	m.lastEnd = end
-	if m.requested == nil {
-		m.choose(now, g, ready)
+}
+
+func (in *inSyncInputs) mustLeave(id slotmap.NodeID) bool {
+	switch r := in.replicas[id]; {
+	case r.barred:
+		return true
+	case in.anyLag || !r.Lacks:
+		return false
+	case r.stopping:
+		return true
+	case !r.Linked:
+		return r.Lag >= disconnectedLag
+	default:
+		return r.Lag >= in.leaveLag
 	}
-	return m.requested, m.rule()
 }
 
 // join advances the joining replicas and returns those that are ready.
-func (m *inSync) join(now int64, g inSyncGoals, end uint64, at map[slotmap.NodeID]uint64) (ready []slotmap.NodeID) {
-	for id, j := range m.joining {
-		stable, linked := at[id]
+func (m *inSync) join(in *inSyncInputs) (ready []slotmap.NodeID) {
+	outside, tooSmall := without(m.replicas(), m.set()), len(m.set()) < in.acks
+	maps.DeleteFunc(m.joining, func(id slotmap.NodeID, _ *joining) bool { return !slices.Contains(outside, id) })
+	for _, id := range outside {
+		r, j := in.replicas[id], m.joining[id]
+		if in.demanded || tooSmall {
+			m.backoffs[id] = backoff{nextDelay: m.backoffs[id].nextDelay}
+		}
 		switch {
-		case slices.Contains(m.set(), id), !linked, now-j.since > g.maxLag:
+		case !r.Linked || r.barred || r.stopping || r.lacksMarks || in.mustLeave(id) && !tooSmall:
 			delete(m.joining, id)
+		case j == nil:
+			if in.now >= m.backoffs[id].until && (r.Lag <= joinLag || in.anyLag || tooSmall) {
+				m.joining[id] = new(joining)
+			}
 		case !j.begun:
-			j.begun, j.target = true, end
-		case stable >= j.target:
+			j.begun, j.target = true, in.end
+		case r.Synced >= j.target:
 			ready = append(ready, id)
 		}
 	}
-	for id, stable := range at {
-		if m.joining[id] == nil && stable >= m.lastEnd && m.lastEnd > 0 && !slices.Contains(m.set(), id) {
-			m.joining[id] = &joining{since: now}
-		}
-	}
-	slices.Sort(ready)
 	return ready
 }
 
-// measure tracks which replicas are keeping up.
-func (m *inSync) measure(now int64, end uint64, at map[slotmap.NodeID]uint64) {
-	for _, id := range m.set() {
-		stable, linked := at[id]
-		p := m.progress[id]
-		if p == nil || p.disconnected == linked || linked && stable >= p.target {
-			m.progress[id] = &progress{target: end, since: now, disconnected: !linked}
-		}
+// backOff records that a connected replica leaves the set because it is too slow.
+func (m *inSync) backOff(id slotmap.NodeID, now time.Duration) {
+	delay := m.backoffs[id].nextDelay
+	if now-m.backoffs[id].joinedAt >= steadyPeriod {
+		delay = 0
 	}
+	m.backoffs[id] = backoff{until: now + delay, nextDelay: min(max(2*delay, minRejoinDelay), maxRejoinDelay)}
 }
 
-// choose requests a different set if it is better than the current one.
-func (m *inSync) choose(now int64, g inSyncGoals, ready []slotmap.NodeID) {
-	set := m.set()
-	next := slices.DeleteFunc(slices.Clone(set), func(id slotmap.NodeID) bool {
-		p := m.progress[id]
-		return p.disconnected && now-p.since >= g.disconnected || !p.disconnected && now-p.since >= g.maxLag
-	})
-	next = union(next, ready)
-	if len(next) < g.want {
-		next = union(set, ready)
-	}
-	switch {
-	case !m.shard.Strict && len(next) < g.want:
-		// Nothing has been acknowledged yet, so any member may be promoted.
-	case !m.knowsAllGrants || !m.shard.Strict || !slices.Equal(next, set):
-		m.request(next, true)
-	}
-}
-
-func (m *inSync) request(set []slotmap.NodeID, strict bool) {
-	m.requested = &inSyncGrant{shard: m.shard.ID, epoch: m.shard.Epoch, revision: m.shard.Revision, set: set, strict: strict}
-}
-
-// rule returns the replicas that writes must wait for.
-func (m *inSync) rule() inSyncRule {
-	r := inSyncRule{bound: true}
-	if !m.knowsAllGrants || !m.shard.Strict {
-		return r
-	}
-	r.wait, r.members = m.set(), len(m.set())
-	if m.requested != nil {
-		r.wait, r.members = union(r.wait, m.requested.set), min(r.members, len(m.requested.set))
-	}
-	for id := range m.joining {
-		r.wait = union(r.wait, []slotmap.NodeID{id})
-	}
-	return r
-}
-
-// busy reports whether a change to the set is in progress and should be completed promptly.
-func (m *inSync) busy() bool {
-	for _, r := range m.returning {
-		if r.steps < promptSteps {
-			return true
-		}
-	}
-	return m.requested != nil || len(m.joining) > 0
+// setRequest returns the request for a new set, which is granted only if the shard is unchanged.
+func setRequest(s *epoch.Shard, set []slotmap.NodeID) *epoch.Request {
+	return &epoch.Request{Op: epoch.OpInSync, Shard: s.ID, Expect: s.Epoch, Revision: s.Revision, InSync: set, Strict: true}
 }
 
 func union(a, b []slotmap.NodeID) []slotmap.NodeID {
 	all := slices.Concat(a, b)
 	slices.Sort(all)
 	return slices.Compact(all)
+}
+
+func without(a, b []slotmap.NodeID) []slotmap.NodeID {
+	return slices.DeleteFunc(slices.Clone(a), func(id slotmap.NodeID) bool { return slices.Contains(b, id) })
 }

@@ -1,16 +1,14 @@
 package role
 
 import (
-	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/cairndb/cairn/cluster/epoch"
-	"github.com/cairndb/cairn/cluster/internal/shared"
 	"github.com/cairndb/cairn/cluster/internal/topology"
 	"github.com/cairndb/cairn/cluster/slotmap"
 	"github.com/cairndb/cairn/engine/wake"
@@ -18,258 +16,252 @@ import (
 )
 
 const (
-	// inSyncInterval is how often the in-sync set is checked. inSyncBusyInterval applies while a
-	// replica is joining or leaving.
-	inSyncInterval     = 50 * time.Millisecond
-	inSyncBusyInterval = 5 * time.Millisecond
-	// inSyncIdleInterval applies while the shard needs no in-sync set, unless the validity
-	// period is short.
-	inSyncIdleInterval = time.Second
-	// disconnectGrace is how long a replica may be disconnected before it leaves the set. A
-	// connected replica may lag for half of replication-acks-timeout.
-	disconnectGrace = 100 * time.Millisecond
-	minLagLimit     = 100 * time.Millisecond
+	// inSyncInterval is how often the set is checked while a replica lags or waits to join, and
+	// joinInterval while one is joining. Otherwise events trigger the checks, and idleInterval.
+	inSyncInterval = 50 * time.Millisecond
+	joinInterval   = 10 * time.Millisecond
+	// grantTimeout limits the wait for a new in-sync set.
+	grantTimeout = 5 * time.Second
 )
 
-// inSyncKeeper drives inSync. Only its loop uses it.
+// inSyncKeeper drives inSync, and passes its results to the gate of the node's replies.
 type inSyncKeeper struct {
 	o          Options
 	replicator func() Replicator
-	rule       *ackRule
-	exclusion  *exclusion
-	state      inSync
-	term       *atomic.Pointer[term]
-	lag        *lagTracker
-	// measuredAt is the uptime of the last step, and validity is Settings.Validity at that time.
-	measuredAt, validity time.Duration
+	// wakeup signals a change of the table, and activity one of the replicas or the log.
+	wakeup, activity, wakeProposer chan struct{}
+	// excludeAbsent is set by Keeper.ExcludeAbsent.
+	excludeAbsent atomic.Bool
+	// latest is the result of the last step.
+	latest atomic.Pointer[inSyncResult]
+
+	// mu is acquired after the Keeper's lock, and before the table's.
+	mu       wake.Mutex
+	state    inSync
+	stopping map[slotmap.NodeID]stopNotice
 }
 
-// exclusion connects the loop with the waits of key-by-key migration, and with gossip.
-type exclusion struct {
-	wanted  atomic.Bool
-	stop    atomic.Pointer[stopTarget]
-	current atomic.Pointer[excludedReplicas]
-}
-
-// excludedReplicas is the result of inSync.excluded for one revision of the shard.
-type excludedReplicas struct {
+// inSyncResult is the result of a step, for one revision of the shard.
+type inSyncResult struct {
 	shard     *epoch.Shard
-	ids       []slotmap.NodeID
+	requested *epoch.Request
+	awaited   []slotmap.NodeID
+	// minOffset is the offset that the primary and all awaited replicas have synced, or 0.
 	minOffset uint64
+}
+
+func newInSyncKeeper(o Options, replicator func() Replicator) *inSyncKeeper {
+	return &inSyncKeeper{
+		o: o, replicator: replicator, stopping: make(map[slotmap.NodeID]stopNotice),
+		wakeup: make(chan struct{}, 1), activity: make(chan struct{}, 1), wakeProposer: make(chan struct{}, 1),
+	}
 }
 
 // MinOffset returns this primary's topology.Tracking.MinOffset, and the epoch to which it applies.
 func (k *Keeper) MinOffset() (at, off uint64) {
-	if e := k.exclusion.current.Load(); e != nil {
-		return e.shard.Epoch, e.minOffset
+	if r := k.inSync.latest.Load(); r != nil {
+		return r.shard.Epoch, r.minOffset
 	}
 	return 0, 0
 }
 
 // ExcludeAbsent requests that the absent replicas be excluded from promotion. It does not block.
 func (k *Keeper) ExcludeAbsent() {
-	k.exclusion.wanted.Store(true)
-	wake.Notify(k.wakeInSync)
+	k.inSync.excludeAbsent.Store(true)
+	wake.Notify(k.inSync.wakeup)
 }
 
 // Excluded reports whether a replica of this primary cannot be promoted until it has the current
 // SETSLOT marks and the log up to its current end. The caller must not hold the table's lock.
 func (k *Keeper) Excluded(id slotmap.NodeID) bool {
-	e := k.exclusion.current.Load()
-	if e == nil || !slices.Contains(e.ids, id) {
+	r := k.inSync.latest.Load()
+	if r == nil || !r.shard.Has(id) || slices.Contains(r.awaited, id) {
 		return false
 	}
-	t := k.o.Table.Lock()
-	defer k.o.Table.Unlock()
-	s := t.ShardOf(t.Self())
-	return s != nil && s.ID == e.shard.ID && s.Epoch == e.shard.Epoch && s.Revision == e.shard.Revision
+	s := k.inSync.ownShard()
+	return s != nil && s.ID == r.shard.ID && s.Epoch == r.shard.Epoch && s.Revision == r.shard.Revision
 }
 
 // run steps until ctx is done.
-func (k *inSyncKeeper) run(ctx context.Context, wakeup <-chan struct{}) {
+func (k *inSyncKeeper) run(ctx context.Context) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
+	var activity <-chan struct{} // nil while the loop polls anyway
 	for {
 		select {
 		case <-timer.C:
-		case <-wakeup:
+		case <-k.wakeup:
+		case <-activity:
 		case <-ctx.Done():
 			return
 		}
-		switch needed := k.step(ctx); {
-		case k.state.busy():
-			timer.Reset(inSyncBusyInterval)
-		case needed:
-			timer.Reset(inSyncInterval)
-		case k.lag != nil && k.validity > 0:
-			timer.Reset(min(inSyncIdleInterval, max(inSyncInterval, k.validity/lagResolution)))
-		default:
-			timer.Reset(inSyncIdleInterval)
+		k.mu.Lock()
+		next := k.step()
+		k.mu.Unlock()
+		if activity = nil; next == idleInterval {
+			activity = k.activity
 		}
+		timer.Reset(next)
 	}
 }
 
-// step runs one step and reports whether the shard needs an in-sync set.
-func (k *inSyncKeeper) step(ctx context.Context) (needed bool) {
-	rep := k.replicator()
-	if rep == nil {
-		return false
-	}
-	shard, goals := k.goals()
-	k.state.learn(shard)
-	switch {
-	case shard == nil:
-		k.lag = nil
-		if k.o.Table.Grants() == nil {
-			k.rule.clear(rep)
-		}
-		return false
-	case !k.o.Lease.Leads():
-		if shared.Locked(k.o.Table, (*topology.Table).MayAdmitAll) && !rep.HasKeys() {
-			k.request(ctx, &inSyncGrant{shard: shard.ID, epoch: shard.Epoch, revision: shard.Revision})
-		}
-		return false // Keeper.lead sets the rule for a new term before it starts
-	}
-	end, st, view := rep.End(), rep.Status(), k.o.Table.View()
-	var replicas []replicaAt
-	names := make(map[slotmap.NodeID]string)
-	for _, id := range shard.Members {
-		if topology.Absent(st, view.Node(id)) {
-			goals.absent = append(goals.absent, id)
-		}
-		r := topology.ReplicaStatus(st, view.Node(id))
-		if r == nil {
-			continue
-		}
-		names[id] = r.NodeID
-		switch {
-		case !shard.Eligible(id) && !k.o.HasMarks(id):
-		case goals.want > 0:
-			replicas = append(replicas, replicaAt{id, r.Stable})
-		default:
-			replicas = append(replicas, replicaAt{id, k.syncedOffset(ctx, rep, id, r)})
-		}
-	}
-	minOffset := k.measureLag(rep, shard, end, names, &goals)
-	if goals.want > 0 && k.state.busy() || len(k.state.returning) > 0 {
-		rep.AskStable()
-	}
-	grant, rule := k.state.step(k.o.Table.Uptime().Milliseconds(), goals, end, replicas)
-	r := replication.Rule{Bound: rule.bound, Members: rule.members}
-	for _, id := range rule.wait {
-		r.Wait = append(r.Wait, cmp.Or(names[id], string(id)))
-	}
-	k.rule.set(rep, shard.Epoch, r)
-	k.exclusion.current.Store(&excludedReplicas{shard, k.state.excluded(), minOffset})
-	if grant != nil {
-		k.request(ctx, grant)
-	}
-	return goals.want > 0 || shard.Strict
-}
-
-// measureLag fills in the goals' lags and down, and returns the offset that a candidate needs.
-// names holds the IDs under which the connected replicas acknowledge offsets.
-func (k *inSyncKeeper) measureLag(rep Replicator, s *epoch.Shard, end uint64, names map[slotmap.NodeID]string, g *inSyncGoals) (minOffset uint64) {
-	led, now := k.term.Load(), k.o.Table.Uptime()
-	log, ok := rep.(logHistory)
-	if !ok || led == nil || led.epoch != s.Epoch {
-		return 0
-	}
-	if k.lag == nil || k.lag.epoch != s.Epoch {
-		k.lag, k.measuredAt = newLagTracker(*led, s.Members), now
-	}
-	if !k.o.Lease.Serving() {
-		k.measuredAt = now
-	}
-	validity := k.validity.Milliseconds()
-	k.lag.advance(now.Milliseconds()-k.measuredAt.Milliseconds(), validity, end, s.Members)
-	if stop := k.exclusion.stop.Load(); stop != nil && stop.epoch == s.Epoch && now >= stop.due && stop.offset > k.lag.start {
-		k.lag.minOffset = max(k.lag.minOffset, stop.offset)
-	}
-	if k.measuredAt = now; validity == 0 {
-		return 0
-	}
+// ownShard returns this node's shard, or nil if it is not a primary.
+func (k *inSyncKeeper) ownShard() *epoch.Shard {
 	t := k.o.Table.Lock()
 	defer k.o.Table.Unlock()
-	g.lags = make(map[slotmap.NodeID]lag, len(s.Members))
-	for _, id := range s.Members {
-		record, _ := t.Record(id)
-		p := position{acked: log.LastWritten(cmp.Or(names[id], string(id))), gossiped: record.Offset}
-		if p.down = names[id] == "" && !t.InContact(id); p.down {
-			g.down = append(g.down, id)
+	if s := t.ShardOf(t.Self()); s != nil && s.Primary == t.Self() {
+		return s
+	}
+	return nil
+}
+
+// beginTerm awaits all replicas for a term that starts at the current end of the log.
+func (k *inSyncKeeper) beginTerm(rep Replicator) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.state.learn(nil)
+	k.latest.Store(nil)
+	rule := replication.Rule{}
+	if s := k.ownShard(); s != nil {
+		k.state.learn(s)
+		rule = k.rule(k.inputs(rep))
+	}
+	rep.Acks().SetRule(rule)
+	rep.Acks().BeginTerm(rep.Status().Offset)
+	rep.Acks().Watch(k.activity)
+}
+
+// step runs one step, and returns the time until the next one. The caller holds mu.
+func (k *inSyncKeeper) step() time.Duration {
+	rep, s := k.replicator(), k.ownShard()
+	switch {
+	case rep == nil:
+		return idleInterval
+	case s == nil: // the last rule still applies to the replies of a former primary
+		k.state.learn(nil)
+		k.latest.Store(nil)
+		if k.o.Table.Grants() == nil {
+			rep.Acks().SetRule(replication.Rule{})
 		}
-		g.lags[id] = k.lag.lagOf(id, p, validity)
+		return idleInterval
+	case !k.o.Lease.Leads():
+		return idleInterval
 	}
-	return k.lag.minOffset
+	k.state.learn(s)
+	in := k.inputs(rep)
+	k.state.step(in)
+	rep.Acks().SetRule(k.rule(in))
+	result := &inSyncResult{shard: s, requested: k.state.requested, awaited: k.state.awaited()}
+	if log, ok := rep.(logSyncer); ok && !in.anyLag && k.state.knowsAllGrants {
+		result.minOffset = log.Synced()
+		for _, id := range result.awaited {
+			result.minOffset = min(result.minOffset, in.replicas[id].Synced)
+		}
+	}
+	k.latest.Store(result)
+	if result.requested != nil {
+		wake.Notify(k.wakeProposer)
+	}
+	return k.poll(rep, in)
 }
 
-// syncedOffset returns how much of the log a replica has synced. It asks a returning replica that
-// has caught up for a sync, which appendfsync may not cause.
-func (k *inSyncKeeper) syncedOffset(ctx context.Context, rep Replicator, id slotmap.NodeID, link *replication.ReplicaStatus) uint64 {
-	r := k.state.returning[id]
-	s, ok := rep.(logSyncer)
-	if !ok || r == nil || r.steps == 0 || link.Written < r.target {
-		return link.Synced
+// poll requests the acknowledgements that the next step needs, and returns the time until then.
+func (k *inSyncKeeper) poll(rep Replicator, in *inSyncInputs) time.Duration {
+	if len(k.state.joining) > 0 && k.state.requested == nil {
+		rep.Acks().RequestOnce(replication.Synced)
+		return joinInterval
 	}
-	ctx, cancel := context.WithTimeout(ctx, inSyncInterval)
-	defer cancel()
-	if s.SyncReplica(ctx, link.NodeID, r.target) != nil {
-		return link.Synced
+	pending := k.state.requested != nil
+	for id, r := range in.replicas {
+		member := k.state.shard.Eligible(id)
+		pending = pending || member && r.Lacks && !in.anyLag || !member && r.Linked && !r.barred
 	}
-	return r.target
+	if !pending {
+		return idleInterval
+	}
+	rep.Acks().RequestOnce(replication.Stable) // a replica syncs only twice a second on its own
+	return inSyncInterval
 }
 
-// goals returns this node's shard, or nil if it is not a primary, and the current settings.
-func (k *inSyncKeeper) goals() (*epoch.Shard, inSyncGoals) {
+// inputs collects the inputs for a step.
+func (k *inSyncKeeper) inputs(rep Replicator) *inSyncInputs {
+	st, view := rep.Status(), k.o.Table.View()
+	in := &inSyncInputs{
+		now: k.o.Table.Uptime(), end: st.Offset, replicas: make(map[slotmap.NodeID]replica),
+		leaveLag: leaveLag, leased: k.o.Lease.Serving(), demanded: rep.Acks().TakeDemand(),
+	}
+	excludeAbsent := k.excludeAbsent.Swap(false)
+	for _, id := range k.state.replicas() {
+		in.replicas[id] = replica{
+			Progress:   rep.Progress(string(id)),
+			barred:     excludeAbsent && topology.Absent(st, view.Node(id)),
+			lacksMarks: !k.state.shard.Eligible(id) && !k.o.HasMarks(id),
+		}
+	}
 	t := k.o.Table.Lock()
 	defer k.o.Table.Unlock()
 	set := t.Settings()
-	g := inSyncGoals{want: set.ReplicationAcks, maxLag: max(set.AcksTimeout/2, minLagLimit).Milliseconds(), disconnected: disconnectGrace.Milliseconds()}
-	k.validity = set.Validity()
-	g.exclude = k.exclusion.wanted.Swap(false)
-	if s := t.ShardOf(t.Self()); s != nil && s.Primary == t.Self() {
-		return s, g
+	if in.acks = set.ReplicationAcks; in.acks > 0 {
+		in.leaveLag = max(set.AcksTimeout/2, disconnectedLag)
 	}
-	return nil, g
-}
-
-func (k *inSyncKeeper) request(ctx context.Context, g *inSyncGrant) {
-	ctx, cancel := context.WithTimeout(ctx, k.o.LeaseDuration)
-	defer cancel()
-	_, err := k.o.Group.Propose(ctx, epoch.Request{
-		Op: epoch.OpInSync, Shard: g.shard, Expect: g.epoch, Revision: g.revision, InSync: g.set, Strict: g.strict,
+	in.anyLag = in.acks == 0 && !set.BoundsLag()
+	maps.DeleteFunc(k.stopping, func(id slotmap.NodeID, n stopNotice) bool {
+		record, known := t.Record(id)
+		return !known || record.Nonce != n.Nonce && record.Version > n.Version
 	})
-	if rejected := (*epoch.RejectedError)(nil); errors.As(err, &rejected) {
-		k.state.rejected()
-		return
+	for id, r := range in.replicas {
+		record, _ := t.Record(id)
+		notice, stopping := k.stopping[id]
+		empty := !r.Linked && (record.Lost || record.Unsynced)
+		r.stopping, r.neverElected = stopping, record.NoFailover && in.acks == 0
+		r.barred = r.barred || r.neverElected || empty || notice.leaves
+		in.replicas[id] = r
 	}
-	if err != nil {
-		k.o.Logger.Debug("cluster: failed to update the in-sync set", "set", g.set, "err", err)
-		return
-	}
-	k.o.Logger.Info("cluster: in-sync set updated", "replicas", g.set, "bound", g.strict)
+	return in
 }
 
-// ackRule passes rules to the Replicator in the order of their epochs, so that a delayed rule from
-// an earlier term is not applied.
-type ackRule struct {
-	mu    sync.Mutex
-	epoch uint64
-}
-
-func (a *ackRule) set(rep Replicator, epoch uint64, r replication.Rule) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if epoch >= a.epoch {
-		a.epoch = epoch
-		rep.SetAckRule(r)
+// rule returns the rule for replies.
+func (k *inSyncKeeper) rule(in *inSyncInputs) replication.Rule {
+	rule := replication.Rule{Bound: true, Members: k.state.size(), AnyLag: in.anyLag}
+	for _, id := range k.state.awaited() {
+		rule.Wait = append(rule.Wait, string(id))
+		if in.replicas[id].stopping {
+			rule.Stopping = append(rule.Stopping, string(id))
+		}
 	}
+	for _, id := range without(k.state.replicas(), k.state.set()) {
+		if !in.replicas[id].neverElected {
+			rule.Outside = append(rule.Outside, string(id))
+		}
+	}
+	return rule
 }
 
-// clear lets every replica count, while there is no Raft group.
-func (a *ackRule) clear(rep Replicator) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.epoch = 0 // epochs of another Raft group are not comparable
-	rep.SetAckRule(replication.Rule{})
+// propose submits the requested grants until ctx is done. It has its own goroutine, so that the
+// steps continue while the Raft group does not respond.
+func (k *inSyncKeeper) propose(ctx context.Context) {
+	var decided *epoch.Request
+	for {
+		select {
+		case <-k.wakeProposer:
+		case <-ctx.Done():
+			return
+		}
+		latest := k.latest.Load()
+		if latest == nil || latest.requested == nil || latest.requested == decided {
+			continue
+		}
+		attempt, cancel := context.WithTimeout(ctx, grantTimeout)
+		_, err := k.o.Group.Propose(attempt, *latest.requested)
+		cancel()
+		rejected, _ := errors.AsType[*epoch.RejectedError](err)
+		if err == nil || rejected != nil && rejected.Outcome == epoch.Stale {
+			decided = latest.requested // the next revision ends the request
+		}
+		if err != nil {
+			k.o.Logger.Debug("cluster: failed to update the in-sync set", "replicas", latest.requested.InSync, "err", err)
+		} else if !slices.Equal(latest.requested.InSync, latest.shard.InSync) {
+			k.o.Logger.Info("cluster: in-sync set updated", "replicas", latest.requested.InSync)
+		}
+	}
 }

@@ -6,103 +6,123 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/cockroachdb/datadriven"
 
 	"github.com/cairndb/cairn/cluster/epoch"
 	"github.com/cairndb/cairn/cluster/internal/fixture"
 	"github.com/cairndb/cairn/cluster/slotmap"
+	"github.com/cairndb/cairn/replication"
 )
 
-// TestInSync simulates a primary p with replicas a, b and c. "grant" commits the outstanding
-// request, and "shard" applies any other change to the shard.
+// TestInSync simulates a primary f with replicas a, b and c. Times are in milliseconds. Commands:
+//
+//	shard [epoch=2] [insync=(a,b)] [alone]     deliver the shard's next revision
+//	grant                                      commit the outstanding request
+//	acks 1 | acks 0 [anylag]                   set replication-acks
+//	step [at=10] [end=100] [unleased] [wait] a=(100,lag300,stopping) ...
+//
+// A step lists the replicas with their synced offsets and their states: lagN, down, barred,
+// stopping and nomarks. The others are down, and lack old writes.
 func TestInSync(t *testing.T) {
 	t.Parallel()
 	datadriven.Walk(t, "testdata/insync", func(t *testing.T, path string) {
-		m, at, goals := inSync{}, int64(0), inSyncGoals{want: 1, maxLag: 500, disconnected: 100}
-		shard := &epoch.Shard{ID: fixture.ID("1"), Primary: fixture.ID("f"), Epoch: 1, Revision: 1, Members: []slotmap.NodeID{fixture.ID("a"), fixture.ID("b"), fixture.ID("c"), fixture.ID("f")}}
+		m, in := inSync{}, inSyncInputs{leaveLag: leaveLag}
+		shard := epoch.Shard{ID: fixture.ID("1"), Primary: fixture.ID("f"), Epoch: 1}
+		learn := func() {
+			shard.Revision++
+			m.learn(new(shard))
+		}
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
 			switch d.Cmd {
-			case "want":
-				goals.want = number(t, d.CmdArgs[0].Key)
-				return ""
-			case "absent":
-				goals.absent = digitIDs(strings.Fields(d.Input))
-				return ""
-			case "down":
-				goals.down = digitIDs(strings.Fields(d.Input))
-				return ""
-			case "lag":
-				goals.lags = make(map[slotmap.NodeID]lag)
-				for _, arg := range d.CmdArgs {
-					goals.lags[fixture.ID(arg.Key)] = map[string]lag{"large": lagLarge, "excessive": lagExcessive}[arg.Vals[0]]
-				}
-				return ""
-			case "excluded":
-				return "[" + digits(m.excluded()) + "]"
+			case "acks":
+				in.acks, in.anyLag = number(t, d.CmdArgs[0].Key), d.HasArg("anylag")
 			case "shard":
-				next := *shard
-				next.Revision++
-				for _, arg := range d.CmdArgs {
-					switch arg.Key {
-					case "epoch":
-						next.Epoch = uint64(number(t, arg.Vals[0]))
-					case "insync":
-						next.InSync, next.Strict = digitIDs(arg.Vals), true
-					}
+				if shard.Members = digitIDs([]string{"a", "b", "c", "f"}); d.HasArg("alone") {
+					shard.Members = shard.Members[3:]
 				}
-				shard = &next
-				m.learn(shard)
-				return ""
-			case "none":
-				m.learn(nil)
-				return ""
+				d.MaybeScanArgs(t, "epoch", &shard.Epoch)
+				if arg, ok := d.Arg("insync"); ok {
+					shard.InSync, shard.Strict = digitIDs(arg.Vals), true
+				}
+				learn()
 			case "grant":
-				next := *shard
-				if m.requested == nil || m.requested.epoch != shard.Epoch || m.requested.revision != shard.Revision {
-					return "nothing to grant"
-				}
-				next.Revision, next.InSync, next.Strict = next.Revision+1, m.requested.set, m.requested.strict
-				shard = &next
-				m.learn(shard)
-				return ""
-			case "reject":
-				m.rejected()
-				return ""
+				shard.InSync, shard.Strict = m.requested.InSync, m.requested.Strict
+				learn()
 			case "step":
+				parseStep(t, d, &in)
+				m.step(&in)
+				out := fmt.Sprintf("await [%s], %d in sync", digits(m.awaited()), m.size())
+				if m.requested != nil {
+					out += fmt.Sprintf(", request [%s]", digits(m.requested.InSync))
+				}
+				return out
 			default:
 				t.Fatalf("unknown command %s", d.Cmd)
 			}
-			end, replicas := 0, []replicaAt(nil)
-			for _, arg := range d.CmdArgs {
-				switch arg.Key {
-				case "exclude":
-					goals.exclude = true
-				case "at":
-					at = int64(number(t, arg.Vals[0]))
-				case "end":
-					end = number(t, arg.Vals[0])
-				default:
-					replicas = append(replicas, replicaAt{fixture.ID(arg.Key), uint64(number(t, arg.Vals[0]))})
-				}
-			}
-			ask, rule := m.step(at, goals, uint64(end), replicas)
-			goals.exclude = false
-			out := ""
-			switch {
-			case !rule.bound:
-				out = "every replica counts"
-			case len(rule.wait) == 0:
-				out = "nothing is acknowledged"
-			default:
-				out = fmt.Sprintf("wait for %s, %d in sync", digits(rule.wait), rule.members)
-			}
-			if ask != nil {
-				out += fmt.Sprintf("\nask for [%s], strict %v", digits(ask.set), ask.strict)
-			}
-			return out
+			return ""
 		})
 	})
+}
+
+func parseStep(t *testing.T, d *datadriven.TestData, in *inSyncInputs) {
+	t.Helper()
+	if arg, ok := d.Arg("at"); ok {
+		in.now = time.Duration(number(t, arg.Vals[0])) * time.Millisecond
+	}
+	d.MaybeScanArgs(t, "end", &in.end)
+	in.leased, in.demanded, in.replicas = !d.HasArg("unleased"), d.HasArg("wait"), make(map[slotmap.NodeID]replica)
+	for _, name := range []string{"a", "b", "c"} {
+		r := replica{Progress: replication.Progress{Lacks: true, Lag: time.Hour}}
+		if arg, ok := d.Arg(name); ok {
+			has := func(state string) bool { return slices.Contains(arg.Vals, state) }
+			r = replica{barred: has("barred"), stopping: has("stopping"), lacksMarks: has("nomarks")}
+			r.Linked, r.Synced = !has("down"), uint64(number(t, arg.Vals[0]))
+			for _, state := range arg.Vals {
+				if ms, ok := strings.CutPrefix(state, "lag"); ok {
+					r.Lacks, r.Lag = true, time.Duration(number(t, ms))*time.Millisecond
+				}
+			}
+		}
+		in.replicas[fixture.ID(name)] = r
+	}
+}
+
+// TestSlowReplicaDoesNotFlap simulates a replica that catches up whenever it is outside the set.
+func TestSlowReplicaDoesNotFlap(t *testing.T) {
+	t.Parallel()
+	a, m := fixture.ID("a"), inSync{}
+	shard := epoch.Shard{Primary: fixture.ID("f"), Members: digitIDs([]string{"a", "f"}), Strict: true}
+	in := inSyncInputs{leaveLag: leaveLag, leased: true}
+	// removals runs for a minute, and returns how often the replica has left the set.
+	removals := func(lag time.Duration) (n int) {
+		for end := in.now + time.Minute; in.now < end; in.now += inSyncInterval {
+			r := replica{Progress: replication.Progress{Linked: true}}
+			if shard.Eligible(a) {
+				r.Lacks, r.Lag = true, lag
+			}
+			in.replicas = map[slotmap.NodeID]replica{a: r}
+			m.learn(new(shard))
+			if m.step(&in); m.requested != nil {
+				n += max(0, len(shard.InSync)-len(m.requested.InSync))
+				shard.InSync, shard.Revision = m.requested.InSync, shard.Revision+1
+			}
+		}
+		return n
+	}
+	first := removals(leaveLag)
+	for range 5 {
+		if n := removals(leaveLag); n < 1 || n > 2 {
+			t.Fatalf("got %d removals in a minute, want 1 or 2", n)
+		}
+	}
+	if n := removals(0) + removals(0); n != 0 || !shard.Eligible(a) {
+		t.Fatalf("a fast replica was removed %d times; in the set: %v", n, shard.Eligible(a))
+	}
+	if n := removals(leaveLag); n < first {
+		t.Errorf("got %d removals after a steady period, want %d as in the first minute", n, first)
+	}
 }
 
 func number(t *testing.T, s string) int {

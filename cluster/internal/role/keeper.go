@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -45,6 +46,8 @@ type Options struct {
 	HasMarks func(slotmap.NodeID) bool
 	// AskLog calls ServeLogReport on another node.
 	AskLog func(ctx context.Context, to slotmap.NodeID, request []byte) ([]byte, error)
+	// AnnounceStop calls ServeStop on another node.
+	AnnounceStop func(ctx context.Context, to slotmap.NodeID, request []byte) ([]byte, error)
 	// Flush sends this node's record to the running nodes.
 	Flush func(context.Context)
 	// Grouped is set if the node is configured to take part in a Raft group.
@@ -58,16 +61,15 @@ type Options struct {
 type Keeper struct {
 	o          Options
 	replicator atomic.Pointer[Replicator]
-	rule       ackRule
-	exclusion  exclusion
+	inSync     *inSyncKeeper
 	// gate blocks commands on a primary that has no lease yet.
-	gate                 gate.Lazy
-	wakeRole, wakeInSync chan struct{}
+	gate     gate.Lazy
+	wakeRole chan struct{}
 	// restartTerm is set if a handover failed and the term must be started again.
 	restartTerm atomic.Bool
 	forced      atomic.Bool // see SetForced
-	// term is the last term that this process has started, or nil.
-	term atomic.Pointer[term]
+	// announced is the epoch of the primary that knows of this replica's shutdown, or 0.
+	announced atomic.Uint64
 
 	// mu is held for the whole duration of a role change. It is acquired before the table's lock.
 	mu        wake.Mutex
@@ -79,8 +81,8 @@ type Keeper struct {
 	// resume.go has requested, or nil.
 	resumed bool
 	yield   *epoch.Request
-	// source is the primary whose log this node last streamed, or empty if it has led since.
-	source slotmap.NodeID
+	// ledEpoch is the epoch of the last term that this process has started, or 0.
+	ledEpoch uint64
 	// handedOver is the end of the log at a handover, until this node has caught up with its
 	// successor.
 	handedOver uint64
@@ -88,15 +90,17 @@ type Keeper struct {
 
 // NewKeeper returns a Keeper that does nothing until Start.
 func NewKeeper(o Options) *Keeper {
-	return &Keeper{o: o, wakeRole: make(chan struct{}, 1), wakeInSync: make(chan struct{}, 1)}
+	k := &Keeper{o: o, wakeRole: make(chan struct{}, 1)}
+	k.inSync = newInSyncKeeper(o, k.Replicator)
+	return k
 }
 
 // Start starts the Keeper's goroutines. primary is set unless the node last ran as a replica.
 func (k *Keeper) Start(tasks *shared.Tasks, primary bool) {
 	k.o.Lease.leading.Store(primary && !k.o.Lease.Fenced())
-	inSync := &inSyncKeeper{o: k.o, replicator: k.Replicator, rule: &k.rule, exclusion: &k.exclusion, term: &k.term}
 	tasks.Go(func() { k.run(tasks.Context()) })
-	tasks.Go(func() { inSync.run(tasks.Context(), k.wakeInSync) })
+	tasks.Go(func() { k.inSync.run(tasks.Context()) })
+	tasks.Go(func() { k.inSync.propose(tasks.Context()) })
 }
 
 // Attach sets the node's Replicator. It must be called once, before the node serves.
@@ -119,7 +123,7 @@ func (k *Keeper) Replicator() Replicator {
 // Wake triggers a check of the role and the in-sync set. It does not block.
 func (k *Keeper) Wake() {
 	wake.Notify(k.wakeRole)
-	wake.Notify(k.wakeInSync)
+	wake.Notify(k.inSync.wakeup)
 }
 
 func (k *Keeper) run(ctx context.Context) {
@@ -165,7 +169,6 @@ func (k *Keeper) step(ctx context.Context) (done bool) {
 	if k.finished {
 		return true
 	}
-	k.save((*topology.Table).UpdateTracked)
 	in := k.inputs(rep)
 	next := k.state.next(in)
 	if k.suspended && next.act == startLeading {
@@ -181,11 +184,9 @@ func (k *Keeper) step(ctx context.Context) (done bool) {
 	if next.continues && !outdated {
 		k.recordLogEpoch(rep, in.want)
 	}
-	if in.linked || in.want.Primary == "" && in.leased {
-		k.recordCurrent()
-	}
+	k.recordLogTerm(rep)
 	if next.continues && in.linked {
-		k.resumed, k.source = true, in.want.Primary
+		k.resumed = true
 	}
 	applied, err := k.apply(ctx, rep, next.act, in.want)
 	if applied {
@@ -235,9 +236,7 @@ func (k *Keeper) apply(ctx context.Context, rep Replicator, act action, want top
 		if yields, err := k.yieldToLongerLog(ctx, rep, want); yields {
 			return false, err
 		}
-		if err = k.revokeFinalSet(ctx, want); err == nil {
-			err = k.lead(rep, want)
-		}
+		err = k.lead(rep, want)
 	case startFollowing:
 		err = k.follow(rep, want)
 	case haltNow:
@@ -260,6 +259,8 @@ func (k *Keeper) follow(rep Replicator, want topology.Role) error {
 	// The first sync discards the data of the node's previous shard. After a crash, the node must
 	// not pass for a copy of that shard.
 	if !k.o.Table.View().Synced() {
+		k.o.Table.Lock().AbandonStore()
+		k.o.Table.Unlock()
 		if err := k.o.Table.Save(); err != nil {
 			return err
 		}
@@ -273,25 +274,14 @@ func (k *Keeper) follow(rep Replicator, want topology.Role) error {
 
 // lead starts serving as a primary.
 func (k *Keeper) lead(rep Replicator, want topology.Role) error {
-	if k.o.Table.Grants() != nil {
-		// Nothing is acknowledged before the in-sync set is known.
-		k.rule.set(rep, want.Epoch, replication.Rule{Bound: true})
-	}
-	end := rep.Status().Offset
-	next := term{epoch: want.Epoch, base: end, start: end, complete: []slotmap.NodeID{k.source}}
-	if log, ok := rep.(logHistory); ok {
-		next.inherit(log.Terms(), shared.Locked(k.o.Table, (*topology.Table).FinalState))
-	}
+	k.inSync.beginTerm(rep) // the store may accept writes before Promote returns
 	if err := rep.Promote(); err != nil {
 		return err
 	}
-	if !k.o.Lease.Leads() { // otherwise clients are writing meanwhile
-		next.start = rep.Status().Offset
-	}
-	k.term.Store(&next)
-	k.resumed, k.source = true, ""
+	k.inSync.beginTerm(rep) // includes the record that opens the term
+	k.resumed, k.ledEpoch = true, want.Epoch
 	k.o.Lease.leading.Store(true)
-	wake.Notify(k.wakeInSync)
+	wake.Notify(k.inSync.wakeup)
 	if k.state.configured && !k.state.leads {
 		k.o.Logger.Info("cluster: this node is its shard's primary", "epoch", want.Epoch)
 	}
@@ -305,15 +295,6 @@ func (k *Keeper) regrant(want topology.Role) {
 	defer k.o.Table.Unlock()
 	if r := t.Regrant(want.Epoch); r != nil {
 		k.o.Group.ProposeInBackground(*r)
-	}
-}
-
-// recordCurrent records that this node's data is up to date now.
-func (k *Keeper) recordCurrent() {
-	t := k.o.Table.Lock()
-	defer k.o.Table.Unlock()
-	if t.MarkCurrent(k.o.Table.Now()) {
-		k.o.Table.PublishDeferred()
 	}
 }
 
@@ -342,6 +323,24 @@ func (k *Keeper) recordLogEpoch(rep Replicator, r topology.Role) {
 		g.SetDataLost(false)
 	}
 	_ = k.o.Table.Publish() // logged, and retried by the next save
+}
+
+// recordLogTerm names the latest term that survives a power failure in nodes.conf.
+func (k *Keeper) recordLogTerm(rep Replicator) {
+	log, ok := rep.(logHistory)
+	if !ok {
+		return
+	}
+	for _, term := range slices.Backward(log.Terms()) {
+		if term.Start < log.Synced() {
+			t := k.o.Table.Lock()
+			if t.SetLogTerm(term.ID) {
+				k.o.Table.PublishDeferred()
+			}
+			k.o.Table.Unlock()
+			return
+		}
+	}
 }
 
 // save applies a change to the table, and saves it if change returns true.
@@ -384,7 +383,7 @@ func (k *Keeper) Offer(_ context.Context, shard epoch.ShardID, at uint64) epoch.
 	defer k.mu.Unlock()
 	st := rep.Status()
 	willing := shared.Locked(k.o.Table, func(t *topology.Table) bool {
-		return t.Willing(shard, st, k.o.Table.Now())
+		return t.Willing(shard, st)
 	})
 	if !willing || k.finished || k.Promise(shard, at) != nil {
 		return epoch.Offer{}

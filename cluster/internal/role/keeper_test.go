@@ -19,6 +19,7 @@ import (
 type fakeReplicator struct {
 	mu        sync.Mutex
 	following bool
+	acks      replication.Acks
 	begins    chan struct{} // signals that promotion has started; it then blocks on proceed
 	proceed   chan struct{}
 }
@@ -50,9 +51,9 @@ func (a *fakeReplicator) Freeze() error                              { return a.
 func (a *fakeReplicator) Status() replication.Status                 { return replication.Status{} }
 func (a *fakeReplicator) Push() (func(), error)                      { return func() {}, nil }
 func (a *fakeReplicator) WaitAcked(context.Context, uint64) error    { return nil }
-func (a *fakeReplicator) SetAckRule(replication.Rule)                {}
+func (a *fakeReplicator) Acks() *replication.Acks                    { return &a.acks }
+func (a *fakeReplicator) Progress(string) replication.Progress       { return replication.Progress{} }
 func (a *fakeReplicator) HasKeys() bool                              { return false }
-func (a *fakeReplicator) AskStable()                                 {}
 func (a *fakeReplicator) AwaitIndexes(context.Context) error         { return nil }
 func (a *fakeReplicator) AwaitScripts()                              {}
 func (a *fakeReplicator) Quiesce(time.Time) (uint64, func(), func()) { return 1, func() {}, func() {} }

@@ -26,13 +26,12 @@ type Replicator interface {
 	// Push sends the whole log to the replicas immediately and makes them acknowledge without delay
 	// until done is called.
 	Push() (done func(), err error)
-	// WaitAcked waits for the acknowledgements that replication-acks requires. It returns an error
-	// on timeout.
+	// WaitAcked waits until the replicas allow the replies up to off. It returns an error on timeout.
 	WaitAcked(ctx context.Context, off uint64) error
-	// SetAckRule specifies which replicas count for replication-acks. AskStable requests an
-	// immediate acknowledgement from them.
-	SetAckRule(r replication.Rule)
-	AskStable()
+	// Acks returns the replicas' acknowledgements, and the gate of the node's replies.
+	Acks() *replication.Acks
+	// Progress returns the progress of the replica with the given node ID.
+	Progress(id string) replication.Progress
 	// AwaitScripts waits for running scripts and kills those that take too long, because Quiesce
 	// would block all clients while waiting for them.
 	AwaitScripts()
@@ -47,12 +46,13 @@ type Replicator interface {
 type logSyncer interface {
 	// SyncLog makes the entire log durable.
 	SyncLog() error
-	// SyncReplica waits until a connected replica has synced the log up to off.
-	SyncReplica(ctx context.Context, id string, off uint64) error
+	// Synced returns the end of its durable part.
+	Synced() uint64
 }
 
 // logHistory is a Replicator that can compare its log with those of other members.
 type logHistory interface {
+	logSyncer
 	Terms() []wal.Term
 	// LastWritten and FinalOffset are the methods of replication.Manager.
 	LastWritten(nodeID string) uint64

@@ -2,8 +2,8 @@ package role
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
@@ -12,33 +12,107 @@ import (
 	"github.com/cairndb/cairn/cluster/internal/topology"
 	"github.com/cairndb/cairn/cluster/slotmap"
 	"github.com/cairndb/cairn/engine/wake"
+	"github.com/cairndb/cairn/replication"
 )
 
-// finalGrantTimeout limits the wait for a Raft group that seems to have a quorum.
-const finalGrantTimeout = 5 * time.Second
+// A graceful shutdown must not cost even the writes that the lag limit allows, with or without a
+// quorum:
+//
+//   - A replica announces its shutdown, and syncs the log up to the last release. Its primary then
+//     releases nothing more while the replica is in the set. If that exchange fails, the replica
+//     bars itself from elections until it has caught up.
+//   - A primary leaves the set with the replicas that have its final offset. It also gossips that
+//     offset, in case there is no quorum.
+
+const (
+	// announceTimeout limits how long its primary delays a replica's shutdown.
+	announceTimeout = 2 * time.Second
+	announcePoll    = 5 * time.Millisecond
+)
 
 var errNoQuorum = errors.New("a majority of the voters is down")
 
-// stopGrace is how long a replica may lack the writes that precede a shutdown.
-const stopGrace = 2 * time.Second
+// stopNotice announces, in JSON, that a replica shuts down. The response is the offset that the
+// replica must sync.
+type stopNotice struct {
+	// Epoch is that of the primary. Nonce and Version identify the replica's process.
+	Epoch, Nonce, Version uint64
+	// leaves is set if the replica leaves the set without waiting for the next write.
+	leaves bool
+}
 
-// PrepareStop excludes the replicas that do not soon reach the current end of the log. A shutdown
-// waits for them, and a supervisor may kill the process before it calls Finish.
-func (k *Keeper) PrepareStop() {
-	log, ok := k.Replicator().(interface{ Written() uint64 })
-	if led := k.term.Load(); ok && led != nil {
-		k.exclusion.stop.Store(&stopTarget{led.epoch, log.Written(), k.o.Table.Uptime() + stopGrace})
+// AnnounceStop ensures that this replica, which is about to shut down, is not elected without a
+// write of its primary. It must be called while the node still replicates.
+func (k *Keeper) AnnounceStop(ctx context.Context) {
+	t := k.o.Table.Lock()
+	s, own := t.ShardOf(t.Self()), t.Own()
+	needed := s != nil && s.Primary != own.ID && t.Settings().BoundsLag() && t.InContact(s.Primary)
+	k.o.Table.Unlock()
+	if !needed {
+		return
 	}
+	if err := k.announce(ctx, s.Primary, stopNotice{Epoch: s.Epoch, Nonce: own.Nonce, Version: own.Version}); err != nil {
+		k.o.Logger.Info("cluster: failed to announce the shutdown to the primary; this node must catch up before it can be elected", "err", err)
+		return
+	}
+	k.announced.Store(s.Epoch)
 }
 
-// stopTarget is the offset that the replicas of an epoch must have at an uptime.
-type stopTarget struct {
-	epoch, offset uint64
-	due           time.Duration
+func (k *Keeper) announce(ctx context.Context, primary slotmap.NodeID, notice stopNotice) error {
+	ctx, cancel := context.WithTimeout(ctx, announceTimeout)
+	defer cancel()
+	request, _ := json.Marshal(notice) // cannot fail
+	response, err := k.o.AnnounceStop(ctx, primary, request)
+	var end uint64
+	if err == nil {
+		err = json.Unmarshal(response, &end)
+	}
+	rep := k.Replicator()
+	log, ok := rep.(logSyncer)
+	if err != nil || end == 0 || !ok {
+		return err
+	}
+	for rep.Status().Offset < end || shared.Locked(k.o.Table, (*topology.Table).LogEpoch) != notice.Epoch {
+		if err := wake.Sleep(ctx, announcePoll); err != nil {
+			return err
+		}
+	}
+	return log.SyncLog()
 }
 
-// Finish ends this node's role in a graceful shutdown, after its last reply to a client. It ensures
-// that no election loses a write while the node is down; see policy.Currency.
+// ServeStop answers the Options.AnnounceStop of a replica. A busy primary removes the replica
+// first, because the quorum may end with its vote.
+func (k *Keeper) ServeStop(from slotmap.NodeID, request []byte) ([]byte, error) {
+	var notice stopNotice
+	if err := json.Unmarshal(request, &notice); err != nil {
+		return nil, err
+	}
+	rep, s := k.Replicator(), k.inSync.ownShard()
+	if rep == nil || s == nil || s.Epoch != notice.Epoch || !k.o.Lease.Leads() {
+		return nil, errors.New("this node does not lead the replica's shard")
+	}
+	notice.leaves = k.inSync.isBusy(rep)
+	k.inSync.mu.Lock()
+	k.inSync.stopping[from] = notice
+	k.inSync.step()
+	k.inSync.mu.Unlock()
+	for until := time.Now().Add(announceTimeout / 2); notice.leaves && !k.Excluded(from) && time.Now().Before(until); {
+		time.Sleep(announcePoll)
+	}
+	if k.Excluded(from) {
+		return json.Marshal(0)
+	}
+	end, _ := rep.Acks().Requested()
+	return json.Marshal(end)
+}
+
+// isBusy reports whether clients have written recently.
+func (k *inSyncKeeper) isBusy(rep Replicator) bool {
+	_, last := rep.Acks().Requested()
+	return time.Since(last) < replication.MaxLag
+}
+
+// Finish ends this node's role in a graceful shutdown, after its last reply to a client.
 func (k *Keeper) Finish(ctx context.Context) {
 	rep := k.Replicator()
 	log, ok := rep.(logHistory)
@@ -49,10 +123,10 @@ func (k *Keeper) Finish(ctx context.Context) {
 	defer k.mu.Unlock()
 	k.finished = true
 	k.o.Lease.leading.Store(false)
-	st, end, led := rep.Status(), log.FinalOffset(), k.term.Load()
+	st, end := rep.Status(), log.FinalOffset()
 
 	t := k.o.Table.Lock()
-	t.MarkStopped(st, k.o.Table.Now())
+	t.MarkStopped(st, k.announced.Load())
 	s := t.ShardOf(t.Self())
 	primary := s != nil && s.Primary == t.Self()
 	wrote := s != nil && len(s.Members) > 1 && t.Own().Tracks && !t.DataLost() && (primary || k.handedOver > 0)
@@ -60,16 +134,7 @@ func (k *Keeper) Finish(ctx context.Context) {
 		if !primary {
 			end = min(end, k.handedOver)
 		}
-		wroteIn := uint64(0)
-		if led != nil && (!primary || led.epoch == s.Epoch) {
-			if end = led.writesEnd(end); end > led.base {
-				wroteIn = led.epoch
-			}
-		}
-		t.SetFinalOffset(end, wroteIn)
-		if primary && led != nil && led.epoch == s.Epoch {
-			t.SetFinalState(finalState(log, led, s, end))
-		}
+		t.SetFinalOffset(end, k.ledEpoch)
 	}
 	_ = k.o.Table.Publish() // logged, and retried by the next save
 	k.o.Table.Unlock()
@@ -77,33 +142,17 @@ func (k *Keeper) Finish(ctx context.Context) {
 		return
 	}
 	k.o.Flush(ctx)
-	if led == nil {
-		return
-	}
-	if err := k.recordFinalSet(ctx, log, led, end); err != nil {
+	if err := k.recordFinalSet(ctx, log, end); err != nil {
 		k.o.Logger.Info("cluster: the final in-sync set was not recorded; replicas that may lack writes will wait for this node", "err", err)
 	}
 }
 
-// finalState describes the end of a term whose writes end at end.
-func finalState(log logHistory, led *term, s *epoch.Shard, end uint64) topology.FinalState {
-	f := topology.FinalState{Offset: end}
-	if history := log.Terms(); len(history) > 0 {
-		f.Term = history[len(history)-1].ID
-	}
-	f.Replicas = slices.DeleteFunc(slices.Clone(s.Members), func(id slotmap.NodeID) bool {
-		return id == s.Primary || !led.hasAll(id, log.LastWritten(string(id)), end)
-	})
-	return f
-}
-
-// recordFinalSet reduces the in-sync set to the replicas that have the log up to end. It also
-// records a complete set, which shows a stopped replica that it has missed nothing.
-func (k *Keeper) recordFinalSet(ctx context.Context, log logHistory, led *term, end uint64) error {
-	ctx, cancel := context.WithTimeout(ctx, finalGrantTimeout)
+// recordFinalSet makes the replicas that have the log up to end the in-sync set.
+func (k *Keeper) recordFinalSet(ctx context.Context, log logHistory, end uint64) error {
+	ctx, cancel := context.WithTimeout(ctx, grantTimeout)
 	defer cancel()
 	for {
-		r, behind, err := k.finalSet(log, led, end)
+		r, behind, err := k.finalSet(log, end)
 		if r == nil {
 			return err
 		}
@@ -120,56 +169,26 @@ func (k *Keeper) recordFinalSet(ctx context.Context, log logHistory, led *term, 
 	}
 }
 
-// finalSet returns the request of recordFinalSet, or nil if it cannot be granted.
-func (k *Keeper) finalSet(log logHistory, led *term, end uint64) (r *epoch.Request, behind []slotmap.NodeID, _ error) {
+// finalSet returns the request of recordFinalSet, or nil if it is not needed or cannot be granted.
+// It also voids a pending grant that would add one of the replicas that are behind.
+func (k *Keeper) finalSet(log logHistory, end uint64) (r *epoch.Request, behind []slotmap.NodeID, _ error) {
 	t := k.o.Table.Lock()
 	defer k.o.Table.Unlock()
-	s := t.ShardOf(t.Self())
-	if s == nil || s.Primary != t.Self() || s.Epoch != led.epoch {
+	final := inSync{shard: t.ShardOf(t.Self())}
+	if s := final.shard; s == nil || s.Primary != t.Self() || s.Epoch != k.ledEpoch {
+		return nil, nil, nil
+	}
+	behind = slices.DeleteFunc(final.replicas(), func(id slotmap.NodeID) bool { return log.LastWritten(string(id)) >= end })
+	set := without(final.set(), behind)
+	if t.ExcludesOnlyForLag() {
+		set = without(final.replicas(), behind)
+	}
+	if len(behind) == 0 && slices.Equal(set, final.set()) {
 		return nil, nil, nil
 	}
 	voters := t.Grants().Voters
 	if down := slices.DeleteFunc(slices.Clone(voters), t.InContact); 2*len(down) >= len(voters) {
 		return nil, nil, errNoQuorum
 	}
-	r = &epoch.Request{Op: epoch.OpInSync, Shard: s.ID, Expect: s.Epoch, Revision: s.Revision, Strict: true}
-	for _, id := range s.Members {
-		switch {
-		case id == s.Primary:
-		case led.hasAll(id, log.LastWritten(string(id)), end) && (s.Eligible(id) || t.ExcludesOnlyForLag()):
-			r.InSync = append(r.InSync, id)
-		default:
-			behind = append(behind, id)
-		}
-	}
-	return r, behind, nil
-}
-
-// revokeFinalSet must succeed before a term accepts writes. A stopped replica would otherwise take
-// the in-sync set for proof that it lacks none, if this node then outlived the quorum.
-func (k *Keeper) revokeFinalSet(ctx context.Context, want topology.Role) error {
-	r := shared.Locked(k.o.Table, func(t *topology.Table) *epoch.Request {
-		s := t.ShardOf(t.Self())
-		if s == nil || s.Epoch != want.Epoch || !s.Strict || !t.Own().Tracks {
-			return nil
-		}
-		r := &epoch.Request{Op: epoch.OpInSync, Shard: s.ID, Expect: s.Epoch, Revision: s.Revision}
-		running := slices.DeleteFunc(slices.Clone(s.InSync), func(id slotmap.NodeID) bool { return !t.InContact(id) })
-		switch {
-		case len(running) == len(s.InSync):
-			return nil
-		case len(s.InSync) < len(s.Members)-1:
-			r.InSync, r.Strict = running, true
-		}
-		return r
-	})
-	if r == nil {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, finalGrantTimeout)
-	defer cancel()
-	if _, err := k.o.Group.Propose(ctx, *r); err != nil {
-		return fmt.Errorf("revoke the final in-sync set: %w", err)
-	}
-	return nil
+	return setRequest(final.shard, set), behind, nil
 }

@@ -41,8 +41,8 @@ type inputs struct {
 	following, linked, caughtUp bool
 	// restartTerm is set if a handover failed after the term had ended.
 	restartTerm bool
-	// lost is set if the node has lost its data. It then gets no lease while its shard has other
-	// members.
+	// lost is set if the node has lost its data. It then gets no lease, unless nothing depends
+	// on that data.
 	lost bool
 }
 

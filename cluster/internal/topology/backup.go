@@ -23,7 +23,7 @@ func (t *Table) SnapshotNode(s *epoch.Shard) slotmap.NodeID {
 	var best *peer
 	for _, id := range s.Members {
 		p := t.peers[id]
-		if id == s.Primary || !s.Eligible(id) || p == nil || p.failed || p.suspected || primary != nil && p.Offset+farBehind <= primary.Offset {
+		if id == s.Primary || p == nil || !s.Eligible(id) && p.Unlinked || p.failed || p.suspected || primary != nil && p.Offset+farBehind <= primary.Offset {
 			continue
 		}
 		if best == nil || p.Storage < best.Storage {

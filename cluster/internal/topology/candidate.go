@@ -1,6 +1,8 @@
 package topology
 
 import (
+	"slices"
+
 	"github.com/cairndb/cairn/cluster/epoch"
 	"github.com/cairndb/cairn/cluster/internal/policy"
 	"github.com/cairndb/cairn/cluster/slotmap"
@@ -24,20 +26,14 @@ func (t *Table) MayLead(shard epoch.ShardID, link *replication.LinkStatus) bool 
 }
 
 // Willing reports whether this node is a candidate in an election.
-func (t *Table) Willing(shard epoch.ShardID, st replication.Status, now int64) bool {
-	return t.MayLead(shard, st.Link) && t.Currency(st, now) == policy.Current
+func (t *Table) Willing(shard epoch.ShardID, st replication.Status) bool {
+	return t.MayLead(shard, st.Link) && t.Currency(st) == policy.Current
 }
 
 // Electable reports whether this replica could be elected if its primary exited now.
-func (t *Table) Electable(st replication.Status, now int64) bool {
+func (t *Table) Electable(st replication.Status) bool {
 	s := t.ShardOf(t.self)
-	if s == nil || s.Primary == t.self || st.Link == nil || s.Strict && t.Unclean() {
-		return false
-	}
-	// The election starts when the primary's lease has expired.
-	link := *st.Link
-	link.Up, link.Down, st.Link = false, link.Down+t.set.NodeTimeout, &link
-	return t.Willing(s.ID, st, now+t.set.NodeTimeout.Milliseconds())
+	return s != nil && s.Primary != t.self && st.Link != nil && !t.Unclean() && t.Willing(s.ID, st)
 }
 
 // Promise records that this node accepts nothing more from the shard's primary of epoch at or
@@ -84,6 +80,10 @@ func (t *Table) MayFailover(mode FailoverMode, unclean bool) error {
 	case primary == "" && mode == FailoverTakeover && s != nil && (s.Strict && unclean || t.me().Lost):
 		// TAKEOVER is allowed on a primary that may lack writes, in case the other members, which
 		// may have those writes, are lost.
+	case primary == "" && mode == FailoverForce && s != nil && t.me().Lost:
+		if t.set.ReplicationAcks > 0 || slices.ContainsFunc(s.InSync, func(id slotmap.NodeID) bool { return t.hasData(s, id) }) {
+			return errLostPrimary
+		}
 	case primary == "":
 		return Reject("You should send CLUSTER FAILOVER to a replica")
 	case peer == nil:
@@ -104,6 +104,8 @@ func (t *Table) MayFailover(mode FailoverMode, unclean bool) error {
 
 // ErrNotInSync rejects the promotion of a replica that is not in the in-sync set.
 const ErrNotInSync = Rejection("This replica may be missing acknowledged writes (replication-acks). CLUSTER FAILOVER TAKEOVER promotes it anyway and loses them")
+
+const errLostPrimary = Rejection("This node has lost data that a replica has, or that replication-acks protects. CLUSTER FAILOVER TAKEOVER continues without it")
 
 // Role is the role that a node should have.
 type Role struct {

@@ -3,7 +3,6 @@ package topology
 import (
 	"fmt"
 	"testing"
-	"time"
 
 	"github.com/cockroachdb/datadriven"
 
@@ -18,9 +17,9 @@ import (
 //	table version=2 primary=b epoch=3 [shard=2] [strict] [insync=(a)]
 //	                                      deliver a table; shard is a's
 //	data from=2 | data lost               set the epoch that a's log continues
-//	link up | syncing | none | down=5000  set the replication link's state (down in milliseconds)
+//	link up | syncing | none              set the replication link's state
 //	peer b failed | refuses | unclean | fine
-//	stay | validity 10                    set cluster-replica-no-failover, or the validity factor
+//	stay | acks                           set cluster-replica-no-failover, or replication-acks
 //	offer epoch=2 [shard=2]               request a's offer
 //	role                                  print the desired role
 //	regrant epoch=2                       print the request made if no grant follows a promise
@@ -40,7 +39,7 @@ type candidate struct {
 
 func newCandidate(t *testing.T) *candidate {
 	t.Helper()
-	tab := New(Record{ID: digitID("a"), Shard: digitID("1"), BusPort: 1}, Settings{NodeTimeout: short, PingPeriod: short}, 0)
+	tab := New(Record{ID: digitID("a"), Shard: digitID("1"), BusPort: 1}, Settings{NodeTimeout: short}, 0)
 	tab.grouped = true
 	for i, name := range []string{"b", "c", "d"} {
 		if !tab.accept(&Record{ID: digitID(name), Version: 1, IP: "host", Port: i + 1, BusPort: 1}, 0) {
@@ -85,17 +84,17 @@ func (w *candidate) run(t *testing.T, d *datadriven.TestData) string {
 			w.tab.logEpoch = at("from")
 		}
 	case "link":
-		w.setLink(t, args)
+		w.setLink(args)
 	case "peer":
 		p := w.tab.peers[digitID(d.CmdArgs[0].Key)]
 		p.failed, p.connRefused, p.Unclean = has("failed"), has("refuses"), has("unclean")
 	case "stay":
 		w.tab.set.ReplicaNoFailover = true
-	case "validity":
-		w.tab.set.ValidityFactor = number(t, d.CmdArgs[0].Key)
+	case "acks":
+		w.tab.set.ReplicationAcks = 1
 	case "offer":
 		switch {
-		case !w.tab.Willing(shard(), replication.Status{Link: w.link}, 0):
+		case !w.tab.Willing(shard(), replication.Status{Link: w.link}):
 			return "unwilling"
 		case w.tab.Promise(shard(), at("epoch")) != nil:
 			return "too late"
@@ -147,16 +146,14 @@ func (w *candidate) group(t *testing.T, shard, primary slotmap.NodeID, at uint64
 	return g
 }
 
-func (w *candidate) setLink(t *testing.T, args map[string]string) {
+func (w *candidate) setLink(args map[string]string) {
 	w.link = nil
-	for state, value := range args {
+	for state := range args {
 		switch state {
 		case "up":
 			w.link = &replication.LinkStatus{Up: true}
 		case "syncing":
 			w.link = &replication.LinkStatus{Syncing: true}
-		case "down":
-			w.link = &replication.LinkStatus{Down: time.Duration(number(t, value)) * time.Millisecond}
 		}
 	}
 }

@@ -20,17 +20,17 @@ import (
 //	<id> <ip>:<port>@<busport>,<hostname>,shard-id=<id> <flags> <primary|-> 0 0 <epoch>
 //	    connected <slots>
 //	vars currentEpoch <n> lastVoteEpoch <n> [logEpoch <n>] [leaving <ranges>] [dropped 1] [lost 1]
-//	    [currentAt <Unix ms>] [quarantined 1] [boot <id>] [marksEpoch <n>] [peerFormat <n>]
-//	    [tracked 1] [awaitedRevision <n>] [minOffset <n> minOffsetEpoch <n> minLogEpoch <n>]
-//	    [finalTerm <replication ID> finalOffset <n> [finalReplica <id>]...]
+//	    [quarantined 1] [boot <id>] [marksEpoch <n>] [peerFormat <n>]
+//	    [tracked 1] [behind 1] [minOffset <n> minOffsetEpoch <n> minLogEpoch <n>]
+//	    [logTerm <replication ID>] [missingEpoch <n>]
 //
 // lastVoteEpoch is the epoch of the last primary that this node has promised to reject. logEpoch is
 // the epoch of the primary whose log this node's log continues. leaving lists the slots that this
 // node may have migrated away (see cluster/migrate). dropped means that the Raft group has removed
-// this node (CLUSTER FORGET). See data_loss.go for lost, untracked.go for currentAt, quarantine.go
-// for quarantined, and unclean_restart.go for boot. peerFormat is the newest data format that all
+// this node (CLUSTER FORGET). See data_loss.go for lost, quarantine.go for quarantined, and
+// unclean_restart.go for boot and tracked. peerFormat is the newest data format that all
 // other nodes are known to read, which a node that is down cannot report again after a restart.
-// See currency.go for the variables from tracked on.
+// See currency.go for behind and the minimum offset, and data_loss.go for the last two.
 //
 // Later SETSLOT marks may be appended after the vars line, one per line, each optionally followed
 // by a new marksEpoch (see marks.go):
@@ -80,23 +80,20 @@ func (t *Table) Conf() []byte {
 	if t.me().Lost {
 		b.WriteString(" lost 1")
 	}
-	if t.currentAt != 0 {
-		fmt.Fprintf(&b, " currentAt %d", t.currentAt)
-	}
-	if t.tracked {
+	if t.set.ReplicationAcks == 0 && !t.Unclean() {
 		b.WriteString(" tracked 1")
 	}
-	if t.awaitedRevision != 0 {
-		fmt.Fprintf(&b, " awaitedRevision %d", t.awaitedRevision)
+	if t.behind {
+		b.WriteString(" behind 1")
 	}
 	if m := t.minOffset; m.offset != 0 {
 		fmt.Fprintf(&b, " minOffset %d minOffsetEpoch %d minLogEpoch %d", m.offset, m.epoch, m.logEpoch)
 	}
-	if f := t.final; f.Term != "" {
-		fmt.Fprintf(&b, " finalTerm %s finalOffset %d", f.Term, f.Offset)
-		for _, id := range f.Replicas {
-			b.WriteString(" finalReplica " + string(id))
-		}
+	if t.logTerm != "" {
+		b.WriteString(" logTerm " + t.logTerm)
+	}
+	if t.missingEpoch != 0 {
+		fmt.Fprintf(&b, " missingEpoch %d", t.missingEpoch)
 	}
 	if t.quarantined {
 		b.WriteString(" quarantined 1")
@@ -145,11 +142,10 @@ type Saved struct {
 	records              []Record
 	currentEpoch         uint64
 	promised, logEpoch   uint64
-	currentAt            uint64
-	tracked              bool
-	awaitedRevision      uint64
+	logTerm              string
+	missingEpoch         uint64
+	tracked, behind      bool
 	minOffset            minOffset
-	final                FinalState
 	quarantined          bool
 	leaving              slotmap.Set
 	boot                 string
@@ -257,9 +253,9 @@ func (s *Saved) vars(words []string) (err error) {
 	numbers := map[string]*uint64{
 		"currentEpoch": &s.currentEpoch, "lastVoteEpoch": &s.promised, "logEpoch": &s.logEpoch, "marksEpoch": &s.marksEpoch,
 		"minOffset": &s.minOffset.offset, "minOffsetEpoch": &s.minOffset.epoch, "minLogEpoch": &s.minOffset.logEpoch,
-		"currentAt": &s.currentAt, "awaitedRevision": &s.awaitedRevision, "finalOffset": &s.final.Offset, "peerFormat": &s.peerFormat,
+		"missingEpoch": &s.missingEpoch, "peerFormat": &s.peerFormat,
 	}
-	flags := map[string]*bool{"tracked": &s.tracked, "quarantined": &s.quarantined, "dropped": &s.dropped, "lost": &s.lost}
+	flags := map[string]*bool{"tracked": &s.tracked, "behind": &s.behind, "quarantined": &s.quarantined, "dropped": &s.dropped, "lost": &s.lost}
 	for i := 0; i+1 < len(words); i += 2 {
 		switch name, value := words[i], words[i+1]; {
 		case numbers[name] != nil:
@@ -270,10 +266,10 @@ func (s *Saved) vars(words []string) (err error) {
 			*flags[name] = value == "1"
 		case name == "boot":
 			s.boot = value
-		case name == "finalTerm":
-			s.final.Term = value
-		case name == "finalReplica":
-			s.final.Replicas = append(s.final.Replicas, slotmap.NodeID(value))
+		case name == "logTerm":
+			s.logTerm = value
+		case name == "awaitedRevision": // the form of behind in 1.0.0-rc.1
+			s.behind = true
 		case name == "leaving":
 			for word := range strings.SplitSeq(value, ",") {
 				r, ok := slotmap.ParseRange(word)

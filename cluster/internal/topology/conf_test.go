@@ -29,7 +29,7 @@ func TestConfRoundTrip(t *testing.T) {
 	want := fmt.Sprintf("%s 10.0.0.1:6379@16379,,shard-id=%s myself,master - 0 0 3 connected 0-5 9 [5->-%s] [6-<-%s]\n",
 		digitID("a"), digitID("1"), digitID("b"), digitID("b")) +
 		fmt.Sprintf("%s fd00::2:7000@17001,b.example,shard-id=%s master - 0 0 2 connected 6-8\n", digitID("b"), digitID("2")) +
-		"vars currentEpoch 8 lastVoteEpoch 0\n"
+		"vars currentEpoch 8 lastVoteEpoch 0 tracked 1\n"
 	if string(text) != want {
 		t.Errorf("written:\n%s\nwanted:\n%s", text, want)
 	}

@@ -19,7 +19,6 @@ func trackedMember(t *testing.T, primary string) *candidate {
 	}
 	w.grant(t, primary, 2)
 	w.tab.logEpoch = 2
-	w.tab.UpdateTracked()
 	return w
 }
 
@@ -64,31 +63,36 @@ func TestFinalOffsetOutlivesTheProcess(t *testing.T) {
 	expect("without the data", 0)
 }
 
-// TestStoppedPrimaryAwaitsItsSuccessor covers a successor that has written and stopped unobserved.
-func TestStoppedPrimaryAwaitsItsSuccessor(t *testing.T) {
+// TestStoppedReplicaBarsItself stops a replica with 500 bytes of log, and restarts it without gossip.
+func TestStoppedReplicaBarsItself(t *testing.T) {
 	t.Parallel()
-	w := trackedMember(t, "a")
-	w.tab.MarkStopped(replication.Status{}, 0)
-	w.restart(t, Process{})
-	w.grant(t, "b", 3)
-	if got := w.tab.Currency(replication.Status{}, 0); got != policy.Unconfirmed {
-		t.Errorf("the former primary is %q", got)
-	}
-}
-
-func TestOlderMemberRestoresTheLimitOnDowntime(t *testing.T) {
-	t.Parallel()
-	w := trackedMember(t, "b")
-	expect := func(when string, want policy.Currency) {
-		t.Helper()
-		w.tab.UpdateTracked()
-		if got := w.tab.Currency(replication.Status{Link: &replication.LinkStatus{Down: time.Hour}}, 0); got != want {
-			t.Errorf("%s, the replica is %q, want %q", when, got, want)
+	for _, c := range []struct {
+		name      string
+		announced uint64
+		primary   func(*peer)
+		want      policy.Currency
+	}{
+		{"announced", 2, func(*peer) {}, policy.Current},
+		{"not announced", 0, func(*peer) {}, policy.Unconfirmed},
+		{"announced to an earlier primary", 1, func(*peer) {}, policy.Unconfirmed},
+		{"primary has failed", 0, func(p *peer) { p.failed = true }, policy.Current},
+		{"has the final offset", 0, func(p *peer) { p.Final, p.MinOffset = true, 500 }, policy.Current},
+		{"lacks the final offset", 2, func(p *peer) { p.Final, p.MinOffset = true, 501 }, policy.Unconfirmed},
+	} {
+		w, st := trackedMember(t, "b"), replication.Status{Offset: 500}
+		grants, primary := w.tab.grants, w.tab.peers[digitID("b")]
+		primary.Shard, primary.Epoch = digitID("1"), 2
+		c.primary(primary)
+		w.tab.MarkStopped(st, c.announced)
+		w.restart(t, Process{})
+		w.tab.Learn(grants, 0)
+		if got := w.tab.Currency(st); got != c.want {
+			t.Errorf("%s: got %q, want %q", c.name, got, c.want)
+		}
+		if w.tab.ClearStopped(); w.tab.Currency(st) != policy.Current {
+			t.Errorf("%s: the replica is no candidate after it has caught up", c.name)
 		}
 	}
-	expect("while all members track", policy.Current)
-	w.tab.accept(&Record{ID: digitID("c"), Version: 3, BusPort: 1, Nonce: 7}, 0)
-	expect("after a member's downgrade", policy.Unconfirmed)
 }
 
 func TestLongerLogOfAnotherHistoryIsBehind(t *testing.T) {
@@ -105,35 +109,8 @@ func TestLongerLogOfAnotherHistoryIsBehind(t *testing.T) {
 	w.tab.peers[sent.ID].Record = sent
 	for logEpoch, want := range map[uint64]policy.Currency{1: policy.Outdated, 2: policy.Current} {
 		w.tab.logEpoch = logEpoch
-		if got := w.tab.Currency(replication.Status{Offset: 1000}, 0); got != want {
+		if got := w.tab.Currency(replication.Status{Offset: 1000}); got != want {
 			t.Errorf("a log of epoch %d is %q, want %q", logEpoch, got, want)
 		}
-	}
-}
-
-// TestFinalSetEndsWithARestart stops a replica after its primary, which then returns without it.
-func TestFinalSetEndsWithARestart(t *testing.T) {
-	t.Parallel()
-	w := trackedMember(t, "b")
-	final, s := w.tab.grants, w.tab.ShardOf(w.tab.self)
-	s.Strict, s.InSync, s.Revision = true, digitIDs([]string{"a"}), 5
-	w.tab.peers[s.Primary].Final = true
-	w.tab.MarkStopped(replication.Status{}, 0)
-	w.restart(t, Process{})
-	w.tab.Learn(final, 0)
-	for _, want := range []policy.Currency{policy.Current, policy.Unconfirmed} {
-		if got := w.tab.Currency(replication.Status{}, 0); got != want {
-			t.Errorf("at revision %d, the replica is %q, want %q", s.Revision, got, want)
-		}
-		s.Strict, s.InSync, s.Revision = false, nil, 6
-	}
-}
-
-func TestEmptyPrimaryAdmitsOlderReplicas(t *testing.T) {
-	t.Parallel()
-	w := trackedMember(t, "a")
-	w.tab.tracked, w.tab.ShardOf(w.tab.self).Strict = false, true
-	if w.tab.SetDataLost(); !w.tab.MayAdmitAll() {
-		t.Error("the only copies stay excluded")
 	}
 }

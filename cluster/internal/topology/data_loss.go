@@ -1,34 +1,80 @@
 package topology
 
-// A node can lose its data but keep its nodes.conf, if the file is stored elsewhere or only the
-// store was deleted. Such a node knows its role but has none of its shard's data:
+import "slices"
+
+// A node can lose its data but keep its nodes.conf, for example if the store's volume is not
+// mounted. nodes.conf therefore names a term of the log, and a store without that term is not the
+// node's. Such a node knows its role but has none of its shard's data:
 //
 //   - A replica is not a failover candidate until it has synced with its primary again.
-//   - A primary holds no lease while its shard has other members, and the Raft group promotes one
-//     that has data. If an empty primary served, its replicas would sync from it and lose their
-//     data too, so it does not send them its log either. If all other members are lost as well,
-//     CLUSTER FAILOVER TAKEOVER starts with an empty data set.
-//   - A shard without replicas starts empty, because no other copy exists.
+//   - A primary holds no lease, and the Raft group promotes an in-sync replica. If an empty primary
+//     served, its replicas would sync from it and lose their data too, so it does not send them its
+//     log either.
+//   - Without such a replica, the shard waits until the store returns, or until an operator accepts
+//     the loss with CLUSTER FAILOVER.
 //
 // A node whose log was repaired is treated in the same way, although it keeps the rest of its data.
+// If it has no replica, it serves that rest, because an operator has asked for the repair.
 //
 // nodes.conf records the loss until the node has data again. A node that loses nodes.conf is a new
 // node with a new ID. It joins through CLUSTER MEET, and becomes a candidate once it has been
 // assigned a primary and has synced with it.
 
-// detectDataLoss checks at startup whether the store that nodes.conf refers to is gone. A single
-// node skips the check, because it has no peer to recover from.
-func (t *Table) detectDataLoss(was *Saved, fresh bool) {
-	if was == nil || len(was.records) < 2 || !was.lost && (!fresh || was.logEpoch == 0) {
+// detectDataLoss checks at startup whether the store that nodes.conf refers to is gone, or back.
+func (t *Table) detectDataLoss(was *Saved, p Process) {
+	if was == nil {
 		return
 	}
-	t.SetDataLost()
+	named := was.logTerm != "" && slices.Contains(p.Terms, was.logTerm)
+	missing := was.logEpoch != 0 && (p.Fresh || was.logTerm != "" && !named)
+	switch t.logTerm = was.logTerm; {
+	case p.Repaired && (was.lost || was.logEpoch != 0):
+		t.SetDataLost()
+	case was.missingEpoch != 0 && named:
+		t.logEpoch = was.missingEpoch
+	case missing || was.lost:
+		t.SetDataLost()
+		t.missingEpoch = max(was.missingEpoch, was.logEpoch)
+	}
+	// A single node has no Raft group that could grant it a lease.
+	if len(was.records) == 1 && (t.ServesAloneWithoutData() || len(t.me().Slots) == 0) {
+		t.AcceptDataLoss()
+	}
 }
 
 // SetDataLost records that this node has none of its shard's data.
 func (t *Table) SetDataLost() {
 	t.logEpoch, t.me().Lost, t.quarantined = 0, true, false
 	t.touch()
+}
+
+// AcceptDataLoss makes the current store the data of a node that has no Raft group.
+func (t *Table) AcceptDataLoss() {
+	t.me().Lost, t.missingEpoch = false, 0
+	t.touch()
+}
+
+// StoreMissing reports whether this node would have its data again if its store returned.
+func (t *Table) StoreMissing() bool { return t.missingEpoch != 0 }
+
+// AbandonStore must be saved before a node whose store is missing syncs. The incomplete copy would
+// otherwise pass for that store, whose terms it has.
+func (t *Table) AbandonStore() { t.missingEpoch = 0 }
+
+// ServesAloneWithoutData reports whether this node, after a loss, serves a shard without replicas.
+// A cache (cluster-replica-validity-factor 0) starts empty.
+func (t *Table) ServesAloneWithoutData() bool {
+	return !t.StoreMissing() || t.set.ValidityFactor == 0 && t.set.ReplicationAcks == 0
+}
+
+// SetLogTerm names the latest term that this node has synced, and reports whether nodes.conf
+// changed.
+func (t *Table) SetLogTerm(id string) bool {
+	if t.logEpoch == 0 || id == t.logTerm {
+		return false
+	}
+	t.logTerm = id
+	return true
 }
 
 // DataLost reports whether this node has lost its data.
@@ -56,7 +102,10 @@ func (t *Table) SetLogEpoch(r Role) bool {
 	if t.logEpoch == at || t.PrimaryOf(t.self) != r.Primary || t.epochOf(me) != r.Epoch {
 		return false
 	}
-	t.logEpoch = at
+	if t.logEpoch == 0 {
+		t.logTerm = "" // of another store
+	}
+	t.logEpoch, t.missingEpoch = at, 0
 	t.quarantined = t.Quarantined() // a promotion ends the quarantine
 	if me.Lost {
 		me.Lost = false

@@ -11,24 +11,33 @@ import (
 func TestDetectDataLoss(t *testing.T) {
 	t.Parallel()
 	two := []Record{{ID: digitID("a")}, {ID: digitID("b")}}
+	own, other := Process{Terms: []string{"first", "named"}}, Process{Terms: []string{"first"}}
 	for _, tc := range []struct {
-		name  string
-		fresh bool
-		was   *Saved
-		want  bool
+		name          string
+		p             Process
+		was           *Saved
+		lost, missing bool
 	}{
-		{"new node", true, nil, false},
-		{"store is intact", false, &Saved{records: two, logEpoch: 3}, false},
-		{"store is lost", true, &Saved{records: two, logEpoch: 3}, true},
-		{"node never had a store", true, &Saved{records: two}, false},
-		{"store was lost earlier", false, &Saved{records: two, lost: true}, true},
-		{"only node of its shard", true, &Saved{records: two[:1], logEpoch: 3}, false},
+		{"new node", Process{Fresh: true}, nil, false, false},
+		{"store is intact", own, &Saved{records: two, logEpoch: 3, logTerm: "named"}, false, false},
+		{"no term is named", other, &Saved{records: two, logEpoch: 3}, false, false},
+		{"store is lost", Process{Fresh: true}, &Saved{records: two, logEpoch: 3}, true, true},
+		{"store is an older one", other, &Saved{records: two, logEpoch: 3, logTerm: "named"}, true, true},
+		{"node never had a store", Process{Fresh: true}, &Saved{records: two}, false, false},
+		{"store is still missing", other, &Saved{records: two, lost: true, logTerm: "named", missingEpoch: 3}, true, true},
+		{"store is back", own, &Saved{records: two, lost: true, logTerm: "named", missingEpoch: 3}, false, false},
+		{"sync is incomplete", own, &Saved{records: two, lost: true, logTerm: "named"}, true, false},
+		{"log was repaired", Process{Repaired: true, Terms: own.Terms}, &Saved{records: two, logEpoch: 3, logTerm: "named"}, true, false},
+		{"single node", Process{Fresh: true}, &Saved{records: two[:1], logEpoch: 3}, true, true},
 	} {
 		tab := formedTable(t)
-		tab.logEpoch = 3
-		tab.detectDataLoss(tc.was, tc.fresh)
-		if tab.DataLost() != tc.want || (tab.logEpoch == 0) != tc.want {
-			t.Errorf("%s: lost %v, log epoch %d", tc.name, tab.DataLost(), tab.logEpoch)
+		tab.set.ValidityFactor, tab.me().Slots, tab.logEpoch = 10, ranges("0-9"), 3
+		if tc.was != nil && tc.was.lost {
+			tab.logEpoch = 0
+		}
+		tab.detectDataLoss(tc.was, tc.p)
+		if tab.DataLost() != tc.lost || (tab.logEpoch == 0) != tc.lost || tab.StoreMissing() != tc.missing {
+			t.Errorf("%s: lost %v, missing %v, log epoch %d", tc.name, tab.DataLost(), tab.StoreMissing(), tab.logEpoch)
 		}
 	}
 }
@@ -40,7 +49,7 @@ func TestLostReplica(t *testing.T) {
 	tab := formedTable(t)
 	tab.Learn(ownShard(t, digitID("b"), 2, 5), 0)
 	tab.logEpoch = 5
-	tab.detectDataLoss(&Saved{records: []Record{{ID: digitID("a")}, {ID: digitID("b")}}, logEpoch: 5}, true)
+	tab.detectDataLoss(&Saved{records: []Record{{ID: digitID("a")}, {ID: digitID("b")}}, logEpoch: 5}, Process{Fresh: true})
 	if tab.MayLead(digitID("1"), nil) || tab.View().Synced() {
 		t.Error("a replica without data is a candidate")
 	}

@@ -89,7 +89,7 @@ func (t *Table) Founders() (all []epoch.Founder, ok bool) {
 			return nil, false
 		}
 		seen[p.Shard] = true
-		f := epoch.Founder{Shard: p.Shard, Primary: id, Epoch: p.Epoch, Replicas: replicas[id]}
+		f := epoch.Founder{Strict: true, Shard: p.Shard, Primary: id, Epoch: p.Epoch, Replicas: replicas[id]}
 		if set := sets[id]; set != nil {
 			f.Slots = set.Ranges()
 		}

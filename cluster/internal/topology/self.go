@@ -19,6 +19,9 @@ type Process struct {
 	Boot string
 	// Fresh is set if the node's store was created during this startup.
 	Fresh bool
+	// Repaired is set if its log was cut by a repair. Terms holds the IDs of the log's terms.
+	Repaired bool
+	Terms    []string
 	// TornTail is set if this startup discarded an invalid record at the end of the log.
 	TornTail bool
 }
@@ -43,9 +46,8 @@ func Restore(was *Saved, p Process, set Settings, now int64) (t *Table, last Rec
 		t.currentEpoch = max(t.currentEpoch, was.currentEpoch)
 		t.migrating, t.importing, t.marksEpoch = was.migrating, was.importing, was.marksEpoch
 		t.promised, t.logEpoch, t.leaving = was.promised, was.logEpoch, was.leaving
-		t.dropped, t.currentAt, t.quarantined = was.dropped, was.currentAt, was.quarantined
-		t.tracked, t.awaitedRevision = was.tracked && set.ReplicationAcks == 0, was.awaitedRevision
-		t.minOffset, t.final = was.minOffset, was.final
+		t.dropped, t.quarantined = was.dropped, was.quarantined
+		t.behind, t.minOffset = was.behind, was.minOffset
 		for _, r := range was.records {
 			if r.ID != was.self {
 				r.MaxFormat = uint8(min(was.peerFormat, engine.MaxFormat))
@@ -55,7 +57,7 @@ func Restore(was *Saved, p Process, set Settings, now int64) (t *Table, last Rec
 	}
 	t.suspectDuplicate(&last)
 	t.detectUncleanRestart(was, p.TornTail)
-	t.detectDataLoss(was, p.Fresh)
+	t.detectDataLoss(was, p)
 	return t, last
 }
 

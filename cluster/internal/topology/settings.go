@@ -13,12 +13,10 @@ type Settings struct {
 	// AllowCrossSlot is cluster-allow-cross-slot.
 	AllowCrossSlot bool
 	// ReplicaNoFailover is cluster-replica-no-failover, ValidityFactor
-	// cluster-replica-validity-factor, ReplicaPriority replica-priority, PingPeriod
-	// repl-ping-replica-period.
+	// cluster-replica-validity-factor, ReplicaPriority replica-priority.
 	ReplicaNoFailover bool
 	ValidityFactor    int
 	ReplicaPriority   uint64
-	PingPeriod        time.Duration
 	// ReplicationAcks and AcksTimeout are replication-acks and replication-acks-timeout.
 	// SyncsAlways is set for appendfsync always, under which a power failure loses no acknowledged
 	// writes.

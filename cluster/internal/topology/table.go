@@ -42,15 +42,14 @@ type Table struct {
 	// reject. logEpoch is the epoch of the primary whose log this node's log continues, or 0 if it
 	// has none of its shard's data yet.
 	promised, logEpoch uint64
-	// currentAt is when this node's data was last known to be up to date, or 0. See untracked.go.
-	currentAt uint64
-	// tracked is set if all members of this node's shard track the lag of their replicas. If this
-	// replica has shut down before its primary, awaitedRevision is the shard's first revision
-	// whose in-sync set can show that it has missed nothing, and otherwise 0. See currency.go.
-	tracked         bool
-	awaitedRevision uint64
-	minOffset       minOffset
-	final           FinalState
+	// logTerm is the ID of a term in this node's log. While the store with that term is missing,
+	// missingEpoch is its logEpoch. See data_loss.go.
+	logTerm      string
+	missingEpoch uint64
+	// behind is set if this replica may have missed writes through a graceful shutdown, and has not
+	// caught up since. See currency.go.
+	behind    bool
+	minOffset minOffset
 	// quarantined is set if this node must not sync from its primary. See quarantine.go.
 	quarantined bool
 	// leaving holds the slots that this node may have migrated away (cluster/migrate), or whose
@@ -367,8 +366,8 @@ func (t *Table) Reset(hard bool, now int64) {
 	}
 	t.grants, t.promised, t.logEpoch, t.desiredPrimary, t.dropped, me.Lost = nil, 0, 0, "", false, false
 	t.leaving, t.successorShard = slotmap.Set{}, ""
-	t.currentAt, t.quarantined = 0, false
-	t.tracked, t.awaitedRevision, t.minOffset, t.final = false, 0, minOffset{}, FinalState{}
+	t.logTerm, t.missingEpoch = "", 0
+	t.quarantined, t.behind, t.minOffset = false, false, minOffset{}
 	t.syncMinOffset()
 	if hard {
 		me.ID, me.Shard = slotmap.NewNodeID(), slotmap.NewNodeID()

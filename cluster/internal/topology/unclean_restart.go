@@ -11,8 +11,8 @@ import "strings"
 // when the node is granted the role or has caught up with its primary.
 //
 // A primary's restart is also unclean if its log ends in an invalid record, which may be a corrupt
-// acknowledged write rather than a torn one ("boot torn"). The flag is not set in a shard that is
-// known to replicate asynchronously, where an election need not find every write.
+// acknowledged write rather than a torn one ("boot torn"). The flag is not set on a node that ran
+// and runs without replication-acks, because an election then need not find every write.
 //
 // nodes.conf records the boot in which the node last ran: "boot <id>", "boot <id>/always" under
 // appendfsync always, which loses nothing, or "boot kept" after a clean shutdown. While the flag is
@@ -61,7 +61,7 @@ func (t *Table) detectUncleanRestart(was *Saved, tornTail bool) {
 	default:
 		return
 	}
-	t.me().Unclean = !t.tracked
+	t.me().Unclean = !was.tracked || t.set.ReplicationAcks > 0
 	t.touch()
 }
 

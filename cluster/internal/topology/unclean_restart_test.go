@@ -38,7 +38,12 @@ func TestUncleanSurvivesRestart(t *testing.T) {
 		tab.Configure(tab.set, Listeners{Port: 1, BusPort: 2, HasIP: func(string) bool { return true }})
 		return tab
 	}
-	tab := restart(restart(formedTable(t), "first"), "second")
+	tab := restart(formedTable(t), "first")
+	if restart(tab, "second").Unclean() {
+		t.Error("the node is unclean without replication-acks")
+	}
+	tab.set.ReplicationAcks = 1
+	tab = restart(tab, "second")
 	if tab = restart(tab, "second"); !tab.Unclean() {
 		t.Error("the node is clean after it was killed")
 	}

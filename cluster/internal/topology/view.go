@@ -119,6 +119,7 @@ type View struct {
 	readsWhenDown bool
 	crossSlot     bool
 	synced        bool // this node has, or had, its shard's data
+	storeMissing  bool
 	withdrawn     bool
 	exclusion     Exclusion
 	self          *Node
@@ -167,6 +168,9 @@ func (v *View) LostSince(old *View) (gone []uint16) {
 
 // Synced reports whether this node has, or had, its shard's data.
 func (v *View) Synced() bool { return v.synced }
+
+// StoreMissing reports whether this node has started without its store; see data_loss.go.
+func (v *View) StoreMissing() bool { return v.storeMissing }
 
 // Withdrawn reports whether this process has yielded its node ID to another process.
 func (v *View) Withdrawn() bool { return v.withdrawn }

@@ -255,6 +255,7 @@ func (s *Service) commitChange(ctx context.Context, ch *change) (c committed, er
 		if !s.isHome(ch.Name) {
 			return errNotServed
 		}
+		s.o.Host.BeginStoreWide(a.store)
 		var rejection error
 		c, rejection = s.putChange(a, t, ch)
 		if err := t.Commit(); err != nil {

@@ -51,6 +51,9 @@ type Host interface {
 	// WaitFinal waits until a store's log up to an offset satisfies appendfsync, replication-acks
 	// and the lease, and publishes the keyspace notifications that it covers.
 	WaitFinal(ctx context.Context, store *engine.Store, offset engine.Offset) error
+	// BeginStoreWide is called under the world lock. The next record is final only when all in-sync
+	// replicas have it.
+	BeginStoreWide(store *engine.Store)
 	// ReplicaIsFresh reports whether this replica may serve reads.
 	ReplicaIsFresh() bool
 	// WriteDelay returns a channel to wait on if a write to the keys must not start yet.

@@ -23,6 +23,7 @@ import (
 // plainHost is a standalone primary that never delays anything.
 type plainHost struct{ Host }
 
+func (plainHost) BeginStoreWide(*engine.Store)                                  {}
 func (plainHost) WaitFinal(context.Context, *engine.Store, engine.Offset) error { return nil }
 func (plainHost) WriteDelay([][]byte) <-chan struct{}                           { return nil }
 func (plainHost) CheckReplicas() error                                          { return nil }

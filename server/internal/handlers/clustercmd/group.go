@@ -38,9 +38,19 @@ var sharedDirectives = append(config.ClusterWideNames(),
 )
 
 // GroupInfo reports the state of the Raft group for CLUSTER INFO and INFO cluster. It reports
-// nothing until the electors (the nodes that form the group) have chosen the group. Before then,
-// the group has voters and a leader but tolerates no failure.
+// no group until the electors (the nodes that form the group) have chosen it. Before then, the
+// group has voters and a leader but tolerates no failure.
 func GroupInfo(n *node.Node, field func(name string, value any)) {
+	reason, override := n.Cluster.PromotionBlocked()
+	if reason != "" {
+		field("cluster_promotion_blocked", reason)
+	}
+	if n.Cluster.DataLost() {
+		field("cluster_data_lost", 1)
+	}
+	if reason != "" || n.Cluster.DataLost() {
+		field("cluster_promotion_override", override)
+	}
 	s, lease, ok := n.Cluster.GroupStatus()
 	if !ok || s.Cluster == "" {
 		return
@@ -67,13 +77,6 @@ func GroupInfo(n *node.Node, field func(name string, value any)) {
 	field("cluster_group_silence_ms", s.QuietLeft.Milliseconds())
 	field("cluster_lease_ms", lease.Milliseconds())
 	field("cluster_log_epoch", n.Cluster.LogEpoch())
-	if reason, override := n.Cluster.PromotionBlocked(); reason != "" {
-		field("cluster_promotion_blocked", reason)
-		field("cluster_promotion_override", override)
-	}
-	if n.Cluster.DataLost() {
-		field("cluster_data_lost", 1)
-	}
 	if n.Cluster.Quarantined() {
 		field("cluster_quarantined", 1)
 	}

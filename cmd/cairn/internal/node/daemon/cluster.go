@@ -20,6 +20,10 @@ func (d *Daemon) openCluster() error {
 	if err != nil {
 		return err
 	}
+	var terms []string
+	for _, term := range d.store.Log().Terms() {
+		terms = append(terms, term.ID)
+	}
 	c, err := cluster.Start(cluster.Options{
 		ConfigFile: conf.ClusterConfigFile(),
 		Port:       conf.Port(), BusPort: conf.ClusterPort(), TLSPort: conf.TLSPort(),
@@ -29,6 +33,8 @@ func (d *Daemon) openCluster() error {
 		Plain:    conf.ClusterBusPlaintext(),
 		GroupDir: groupDir(conf),
 		Fresh:    d.fresh,
+		Repaired: d.store.Stats().Recovery.LogRepaired,
+		Terms:    terms,
 		TornTail: d.store.Log().TornTail(),
 		Settings: clusterSettings(conf),
 		Logger:   d.log,
@@ -48,7 +54,7 @@ func (d *Daemon) openCluster() error {
 		"cluster-announce-ip", "cluster-announce-hostname", "cluster-seeds", "cluster-dns-server", "cluster-announce-port", "cluster-announce-bus-port",
 		"cluster-announce-tls-port", "availability-zone", "cluster-host-label", "tls-replication",
 		"cluster-preferred-endpoint-type", "cluster-replica-no-failover", "cluster-replica-validity-factor",
-		"replica-priority", "repl-ping-replica-period", "replication-acks", "replication-acks-timeout", "appendfsync",
+		"replica-priority", "replication-acks", "replication-acks-timeout", "appendfsync",
 		"cluster-allow-replica-migration", "cluster-migration-barrier"}, func() error { return c.Configure(clusterSettings(conf)) })
 	return nil
 }
@@ -93,7 +99,6 @@ func clusterSettings(conf *config.Config) cluster.Settings {
 		DNSServer:           conf.ClusterDNSServer(),
 		TLSReplication:      conf.TLSReplication(),
 		ReplicaPriority:     uint64(conf.ReplicaPriority()),
-		PingPeriod:          conf.ReplPingPeriod(),
 		ReplicaMigration:    conf.ClusterAllowReplicaMigration(),
 		MigrationBarrier:    conf.ClusterMigrationBarrier(),
 		ReplicationAcks:     conf.ReplicationAcks(),

@@ -147,7 +147,7 @@ func TestViolationsAreDetected(t *testing.T) {
 	} {
 		t.Run(c.script, func(t *testing.T) {
 			Run(t, func(t *testing.T, s *Sim) {
-				run := startRun(t, s, layout{2, 2}, 1, "")
+				run := startRun(t, s, layout{2, 2}, 1, "", anyLag...)
 				for _, n := range s.nodes[:4] {
 					do(t, n, "CONFIG", "SET", "cluster-replica-no-failover", c.noFailover)
 				}

@@ -15,9 +15,8 @@ import (
 const (
 	// electionTime suffices for an election, even after all nodes have restarted.
 	electionTime = 8 * time.Second
-	// beyondValidity exceeds briefValidity, and the allowance of earlier releases for a stopped
-	// node.
-	beyondValidity = 14 * time.Second
+	// longOutage exceeds every timeout of a node.
+	longOutage = 14 * time.Second
 )
 
 // runShard runs a subtest on a primary, its replica, and a voter without data.
@@ -63,7 +62,7 @@ func expectWait(t *testing.T, s *Sim, primary, replica *Node, reason string) {
 func TestGracefulStopsLoseNothing(t *testing.T) {
 	skipVariant(t)
 	t.Parallel()
-	patient := []string{"--cluster-replica-validity-factor", "1000", "--shutdown-timeout", "1"}
+	patient := []string{"--shutdown-timeout", "1"}
 	runShard(t, "lagging replica", patient, func(t *testing.T, s *Sim, primary, replica, voter *Node) {
 		outrun(t, s, primary, replica)
 		primary.Stop()
@@ -101,16 +100,31 @@ func TestGracefulStopsLoseNothing(t *testing.T) {
 	})
 	// The primary serves on the rest of its lease.
 	longLease := slices.Concat(patient, []string{"--cluster-node-timeout", "3000"})
-	runShard(t, "no quorum", longLease, func(t *testing.T, s *Sim, primary, replica, voter *Node) {
+	runShard(t, "no quorum", longLease, func(t *testing.T, _ *Sim, primary, replica, voter *Node) {
+		storeOldKey(t, primary, 0)
+		time.Sleep(2 * time.Second) // an idle primary keeps a stopped replica in the set
 		voter.Stop()
 		replica.Stop()
+		if v, err := primary.Do("SET", "key", "value"); err == nil && !v.IsError() {
+			t.Fatal("a write was acknowledged that the stopped replica would lose")
+		}
+		primary.Kill()
+		startAll([]*Node{replica, voter})
+		awaitRole(t, replica, "master", 2*electionTime)
+		checkOldKey(t, []*Node{replica})
+	})
+	runShard(t, "no quorum, and no announcement", longLease, func(t *testing.T, s *Sim, primary, replica, voter *Node) {
+		s.Net.Cut(replica.IP, primary.IP)
+		replica.Stop()
+		s.Heal()
+		voter.Stop()
 		storeOldKey(t, primary, 0)
 		primary.Stop()
 		startAll([]*Node{replica, voter})
 		time.Sleep(time.Second)
 		replica.Stop()
 		replica.Start()
-		expectWait(t, s, primary, replica, "unconfirmed")
+		expectWait(t, s, primary, replica, "")
 	})
 	runShard(t, "no quorum after a restart", longLease, func(t *testing.T, s *Sim, primary, replica, voter *Node) {
 		replica.Stop()
@@ -136,7 +150,7 @@ func TestGracefulStopsLoseNothing(t *testing.T) {
 		voter.Stop()
 		primary.Stop()
 		startAll([]*Node{replica, voter})
-		expectWait(t, s, primary, replica, "unconfirmed")
+		expectWait(t, s, primary, replica, "")
 	})
 	t.Run("no quorum, but a witness", func(t *testing.T) {
 		Run(t, func(t *testing.T, s *Sim) {
@@ -151,10 +165,9 @@ func TestGracefulStopsLoseNothing(t *testing.T) {
 			if 2*len(without(voters, primary, witness)) < len(voters) {
 				t.Fatalf("the primary and the witness are a quorum of %v", voters)
 			}
+			time.Sleep(2 * time.Second)
 			stopped := append(without(nodes[2:], witness), replica)
-			for _, n := range stopped {
-				n.Stop()
-			}
+			killAll(stopped)
 			time.Sleep(time.Second) // a proposal could be committed after the restart
 			storeOldKey(t, primary, 0)
 			primary.Stop()
@@ -168,11 +181,18 @@ func TestGracefulStopsLoseNothing(t *testing.T) {
 func TestElectionsLoseOnlyRecentWrites(t *testing.T) {
 	skipVariant(t)
 	t.Parallel()
-	runShard(t, "slow link", briefValidity, func(t *testing.T, s *Sim, primary, replica, voter *Node) {
+	runShard(t, "slow link", nil, func(t *testing.T, s *Sim, primary, replica, voter *Node) {
 		outrun(t, s, primary, replica)
 		time.Sleep(2 * time.Second)
 		killAll([]*Node{primary, replica, voter})
 		startAll([]*Node{replica, voter})
+		expectWait(t, s, primary, replica, "behind")
+	})
+	runShard(t, "stopped replica", nil, func(t *testing.T, s *Sim, primary, replica, _ *Node) {
+		replica.Stop()
+		storeOldKey(t, primary, 0)
+		primary.Kill()
+		replica.Start()
 		expectWait(t, s, primary, replica, "behind")
 	})
 	runShard(t, "short terms", nil, func(t *testing.T, s *Sim, primary, replica, _ *Node) {
@@ -187,7 +207,7 @@ func TestElectionsLoseOnlyRecentWrites(t *testing.T) {
 		replica.Start()
 		expectWait(t, s, primary, replica, "behind")
 	})
-	runShard(t, "restored replica", briefValidity, func(t *testing.T, s *Sim, primary, replica, _ *Node) {
+	runShard(t, "restored replica", nil, func(t *testing.T, s *Sim, primary, replica, _ *Node) {
 		snapshot := replica.CopyDisk()
 		storeOldKey(t, primary, 1)
 		time.Sleep(9 * time.Second)
@@ -196,7 +216,7 @@ func TestElectionsLoseOnlyRecentWrites(t *testing.T) {
 		replica.Start()
 		expectWait(t, s, primary, replica, "behind")
 	})
-	runShard(t, "repaired log", briefValidity, func(t *testing.T, _ *Sim, primary, replica, _ *Node) {
+	runShard(t, "repaired log", nil, func(t *testing.T, _ *Sim, primary, replica, _ *Node) {
 		replica.Stop()
 		storeOldKey(t, primary, 0)
 		for _, value := range []string{"in a corrupt record", "later"} {
@@ -224,42 +244,24 @@ func TestCurrentReplicaIsElected(t *testing.T) {
 			for _, n := range []*Node{primary, replica, voter} {
 				n.PowerOff()
 			}
-			time.Sleep(beyondValidity)
+			time.Sleep(longOutage)
 			startAll([]*Node{replica, voter})
 		},
 		"idle shard": func(primary, replica, _ *Node) {
 			replica.Stop()
-			time.Sleep(beyondValidity)
+			time.Sleep(longOutage)
 			primary.Kill()
-			replica.Start()
-		},
-		"idle primary restarts and fails": func(primary, replica, _ *Node) {
-			replica.Stop()
-			primary.Stop()
-			primary.Start()
-			time.Sleep(electionTime)
-			primary.Kill()
-			replica.Start()
-		},
-		"idle primary restarts repeatedly and stops": func(primary, replica, _ *Node) {
-			replica.Stop()
-			for _, stop := range []func(){primary.Stop, primary.Stop, primary.Kill} {
-				stop()
-				primary.Start()
-				time.Sleep(electionTime)
-			}
-			primary.Stop()
 			replica.Start()
 		},
 		"graceful stops": func(primary, replica, voter *Node) {
 			for _, n := range []*Node{replica, primary, voter} {
 				n.Stop()
 			}
-			time.Sleep(beyondValidity)
+			time.Sleep(longOutage)
 			startAll([]*Node{replica, voter})
 		},
 	} {
-		runShard(t, name, briefValidity, func(t *testing.T, _ *Sim, primary, replica, voter *Node) {
+		runShard(t, name, nil, func(t *testing.T, _ *Sim, primary, replica, voter *Node) {
 			storeOldKey(t, primary, 1)
 			time.Sleep(4 * time.Second)
 			outage(primary, replica, voter)
@@ -274,33 +276,18 @@ func TestLaggingReplicaIsElected(t *testing.T) {
 	skipVariant(t)
 	t.Parallel()
 	miss := func(t *testing.T, primary, replica *Node, age time.Duration) {
-		replica.Stop()
-		storeOldKey(t, primary, 0)
+		replica.Kill()
+		do(t, primary, "SET", "key", "value")
 		time.Sleep(age)
 		primary.Kill()
 		replica.Start()
 	}
 	runShard(t, "recent write", nil, func(t *testing.T, _ *Sim, primary, replica, _ *Node) {
-		miss(t, primary, replica, 8*time.Second)
+		miss(t, primary, replica, 0)
 		awaitRole(t, replica, "master", 2*electionTime)
 	})
-	unlimited := []string{"--cluster-replica-validity-factor", "0", "--repl-ping-replica-period", "1"}
-	runShard(t, "factor 0", unlimited, func(t *testing.T, _ *Sim, primary, replica, _ *Node) {
-		miss(t, primary, replica, beyondValidity)
-		awaitRole(t, replica, "master", 2*electionTime)
-	})
-	runShard(t, "last copy", briefValidity, func(t *testing.T, _ *Sim, primary, replica, _ *Node) {
-		miss(t, primary, replica, 8*time.Second)
-		names, err := primary.Disk.List(DataDir)
-		for _, name := range names {
-			if err == nil && !strings.HasPrefix(name, "nodes.conf") {
-				err = primary.Disk.RemoveAll(DataDir + "/" + name)
-			}
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-		primary.Start()
+	runShard(t, "factor 0", anyLag, func(t *testing.T, _ *Sim, primary, replica, _ *Node) {
+		miss(t, primary, replica, longOutage)
 		awaitRole(t, replica, "master", 2*electionTime)
 	})
 }

@@ -118,15 +118,13 @@ func TestReplicasWithFailoverDisabled(t *testing.T) {
 	})
 }
 
-// TestValidityFactor checks that replicas that lack an older write than
-// cluster-replica-validity-factor allows are not promoted automatically, but can be promoted by an
+// TestStaleReplicaNeedsForce checks that replicas outside the in-sync set are not promoted
+// automatically, but can be promoted by an
 // operator.
-func TestValidityFactor(t *testing.T) {
+func TestStaleReplicaNeedsForce(t *testing.T) {
 	skipVariant(t)
 	Run(t, func(t *testing.T, s *Sim) {
-		// A replica stays eligible for 2 s: the node timeout times the factor, plus the ping
-		// period.
-		nodes := oneShard(t, s, 3, 0, "--cluster-replica-validity-factor", "1", "--repl-ping-replica-period", "1")
+		nodes := oneShard(t, s, 3, 0)
 		a, b, c := nodes[0], nodes[1], nodes[2]
 		admin, reader := newReplyPoller(t, a), newReplyPoller(t, b, "READONLY")
 		admin.await("SET k v", "+OK")

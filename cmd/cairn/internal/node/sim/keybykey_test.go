@@ -134,8 +134,10 @@ func (r *reshard) finish() {
 }
 
 // runReshard runs a test with a node timeout that outlasts its brief partitions.
-func runReshard(t *testing.T, test func(*reshard)) {
-	Run(t, func(t *testing.T, s *Sim) { test(startReshard(t, s, "--cluster-node-timeout", "5000")) })
+func runReshard(t *testing.T, test func(*reshard), args ...string) {
+	Run(t, func(t *testing.T, s *Sim) {
+		test(startReshard(t, s, append([]string{"--cluster-node-timeout", "5000"}, args...)...))
+	})
 }
 
 // TestAskWaitsForTheDeletion checks that the source redirects no write to the target while a
@@ -151,7 +153,7 @@ func TestAskWaitsForTheDeletion(t *testing.T) {
 		r.expect("OK", "SET", r.key, "new")
 		r.source = r.crash(r.source)
 		r.expect("new", "GET", r.key)
-	})
+	}, anyLag...)
 }
 
 // TestKeyByKeySurvivesFaults interrupts a migration with default durability settings, when one key
@@ -181,6 +183,10 @@ func TestKeyByKeySurvivesFaults(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
+			var args []string
+			if name == "crash of the target" { // leaveDuplicate cuts its replica off
+				args = anyLag
+			}
 			runReshard(t, func(r *reshard) {
 				r.leaveDuplicate()
 				fault(r)
@@ -190,7 +196,7 @@ func TestKeyByKeySurvivesFaults(t *testing.T) {
 				r.finish()
 				r.expect("oldnew", "GET", r.moved)
 				r.expect("", "GET", r.key)
-			})
+			}, args...)
 		})
 	}
 }

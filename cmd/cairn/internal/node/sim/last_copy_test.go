@@ -13,9 +13,6 @@ import (
 
 // These tests check that, without replication-acks, no change of roles discards old data.
 
-// briefValidity keeps a disconnected replica eligible for 2 s.
-var briefValidity = []string{"--cluster-replica-validity-factor", "1", "--repl-ping-replica-period", "1"}
-
 // storeOldKey writes a key in slot 0, and waits until the primary and some replicas have synced it.
 func storeOldKey(t *testing.T, primary *Node, replicas int) {
 	t.Helper()
@@ -75,9 +72,9 @@ func TestPowerLossAfterTheFirstSync(t *testing.T) {
 	})
 }
 
-// TestRestartDoesNotRenewValidity starts a replica that was down for long, while its primary is
+// TestRestartDoesNotRenewCandidacy starts a replica that was down for long, while its primary is
 // down. If it were promoted, it would overwrite the primary.
-func TestRestartDoesNotRenewValidity(t *testing.T) {
+func TestRestartDoesNotRenewCandidacy(t *testing.T) {
 	skipVariant(t)
 	Run(t, func(t *testing.T, s *Sim) {
 		nodes := oneShard(t, s, 2, 1)

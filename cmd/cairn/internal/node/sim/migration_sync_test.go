@@ -55,7 +55,7 @@ func TestDuplicateOutlivesUnsyncedOriginal(t *testing.T) {
 		if got := do(r.t, r.target, "CLUSTER", "COUNTKEYSINSLOT", "0"); got != "2" {
 			r.t.Errorf("got %s keys on the target, want 2", got)
 		}
-	})
+	}, anyLag...)
 }
 
 // TestSlotIsNotReleasedEarly assigns a slot that has no keys left on its source, while a deleted
@@ -77,7 +77,7 @@ func TestSlotIsNotReleasedEarly(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			Run(t, func(t *testing.T, s *Sim) {
-				r := startReshard(t, s, "--cluster-node-timeout", "30000")
+				r := startReshard(t, s, append([]string{"--cluster-node-timeout", "30000"}, anyLag...)...)
 				r.fails(r.source, prepare(r), "CLUSTER", "SETSLOT", "0", "NODE", idOf(t, r.target))
 			})
 		})

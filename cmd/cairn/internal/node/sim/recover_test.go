@@ -36,7 +36,7 @@ func TestLateRecovery(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			skipVariant(t)
 			Run(t, func(t *testing.T, s *Sim) {
-				nodes := oneShard(t, s, 3, 2, briefValidity...)
+				nodes := oneShard(t, s, 3, 2)
 				lagging, best := nodes[1], nodes[2]
 				time.Sleep(2 * time.Second)
 				lagging.Kill()

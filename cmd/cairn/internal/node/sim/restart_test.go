@@ -42,7 +42,7 @@ func TestAllNodesRestart(t *testing.T) {
 // up-to-date one serves.
 func TestPowerLoss(t *testing.T) {
 	Run(t, func(t *testing.T, s *Sim) {
-		nodes := oneShard(t, s, 3, 0, withAcks...)
+		nodes := oneShard(t, s, 3, 0, append([]string{"--appendfsync", "everysec"}, withAcks...)...)
 		w := startWriter(t, nodes, "a")
 		w.progress(200)
 		w.stop()
@@ -66,7 +66,7 @@ func TestPowerLoss(t *testing.T) {
 }
 
 // TestLateReturnAfterPowerLoss checks that a shard recovers although a replica has waited for its
-// primary for longer than cluster-replica-validity-factor allows.
+// primary for a long time.
 func TestLateReturnAfterPowerLoss(t *testing.T) {
 	skipVariant(t)
 	Run(t, func(t *testing.T, s *Sim) {

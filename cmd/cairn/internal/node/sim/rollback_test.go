@@ -13,7 +13,11 @@ func TestReturningPrimarySavesDiscardedKeys(t *testing.T) {
 	for _, counter := range []string{"replication_log_rewinds", "replication_slot_repairs", "rollback_store_wide_changes"} {
 		t.Run(counter, func(t *testing.T) {
 			Run(t, func(t *testing.T, s *Sim) {
-				nodes := oneShard(t, s, 2, 1)
+				var args []string
+				if counter == "rollback_store_wide_changes" { // otherwise the flush waits for the replica
+					args = anyLag
+				}
+				nodes := oneShard(t, s, 2, 1, args...)
 				old := nodes[0]
 				storeOldKey(t, old, 1)
 				s.Isolate(old)

@@ -61,6 +61,7 @@ func TestVotersSpreadOverZones(t *testing.T) {
 		}
 		awaitReport(t, s, nodes[0], `"too few usable replicas in other zones for slots 0-16383"`, 1)
 		do(t, voters[4], "CONFIG", "SET", "cluster-replica-no-failover", "no")
+		awaitInSync(t, voters[4])
 		killAll(voters[:3])
 		time.Sleep(2 * time.Second)
 		checkOldKey(t, nodes)

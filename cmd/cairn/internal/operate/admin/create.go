@@ -284,7 +284,12 @@ func (c *Creation) Form(ctx context.Context, a *Client) error {
 			return "reports cluster_state:" + state
 		case len(c.nodes) > 1 && f.fields["cluster_group_id"] == "":
 			return "has not joined the Raft group yet"
-		case f.primary == nil || f.fields["master_link_status"] == "up":
+		case f.primary == nil:
+			return ""
+		case f.fields["master_link_status"] == "up":
+			if f.fields["cluster_promotion_blocked"] != "" || f.fields["cluster_log_epoch"] == "0" {
+				return "is not in the in-sync set yet"
+			}
 			return ""
 		case f.self.Primary == "":
 			if err := a.send(ctx, f.addr, "CLUSTER", "REPLICATE", f.primary.id); err != nil {

@@ -551,6 +551,8 @@ func (n *nodeReport) addOwnState(answer *NodeState) {
 	if n.Role == "primary" {
 		if lease := answer.number("cluster_lease_ms"); lease >= 0 {
 			n.LeaseMS = &lease
+		} else if answer.number("cluster_data_lost") > 0 { // a single node has no Raft group
+			n.LeaseMS = new(int64)
 		}
 		return
 	}

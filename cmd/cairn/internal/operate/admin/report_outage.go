@@ -73,7 +73,7 @@ func (r *Report) serves(primary nodeReport) bool {
 	if primary.Error != "" {
 		return primary.Health == "unreachable" && isAuthError(primary.Error)
 	}
-	return r.Group == nil || primary.LeaseMS == nil || *primary.LeaseMS > 0
+	return primary.LeaseMS == nil || *primary.LeaseMS > 0
 }
 
 // keysOfShard returns the key count of the first member that reports one.

@@ -30,8 +30,8 @@ func (a *assessment) waitOf(s *shardReport) *waitReport {
 		}
 	}
 	reason := "its reachable replicas may lack writes that " + s.Primary.displayName() + " has acknowledged"
-	if lost && len(s.Replicas) > 0 {
-		copies, reason = append(copies, primary), "its primary has lost data, and no reachable replica is known to have it"
+	if lost {
+		copies, reason = append(copies, primary), "its primary has lost data or cannot find its store, and no reachable replica is known to have the data"
 	}
 	if len(copies) == 0 {
 		return nil
@@ -39,20 +39,14 @@ func (a *assessment) waitOf(s *shardReport) *waitReport {
 	best := slices.MaxFunc(copies, func(x, y *NodeState) int {
 		return cmp.Compare(x.number("master_repl_offset"), y.number("master_repl_offset"))
 	})
-	switch {
-	case best == primary:
-		return &waitReport{reason, "redis-cli -u redis://" + best.Addr + " cluster failover takeover"}
-	case best.fields["cluster_promotion_override"] == "takeover":
-		return &waitReport{reason, "cairn cluster failover " + best.Addr + " --takeover"}
-	}
-	return &waitReport{reason, "cairn cluster failover " + best.Addr + " --force"}
+	return &waitReport{reason, "cairn cluster failover " + best.Addr + " --" + cmp.Or(best.fields["cluster_promotion_override"], "force")}
 }
 
 // warnAboutPrimary warns if a shard's primary has failed or has lost its data.
 func (a *assessment) warnAboutPrimary(s *shardReport) {
 	if s.Waiting = a.waitOf(s); s.Waiting != nil {
 		a.warn("shard %s: unavailable, waiting for a better copy: %s", BriefSlots(s.Slots), s.Waiting.Reason)
-		a.suggest("Start the members that are down. To continue without the missing writes:", "%s", s.Waiting.AcceptLoss)
+		a.suggest("Start the members that are down, and check that their volumes are mounted. To continue without the missing writes:", "%s", s.Waiting.AcceptLoss)
 		return
 	}
 	if s.Primary.Health != "fail" {

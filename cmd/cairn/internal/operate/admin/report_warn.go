@@ -63,8 +63,8 @@ func (a *assessment) warnAboutNode(n nodeReport) {
 		a.warnWritesRejected(n)
 	}
 	switch {
-	case n.Health == "ok" && n.PromotionBlocked != "" && n.LagBytes != nil && *n.LagBytes > 0:
-		a.warn("%s: too far behind to be promoted if its primary fails", n.Address)
+	case n.Health == "ok" && n.PromotionBlocked != "": // a replica joins shortly after it has connected
+		a.warnTentatively("in-sync set without "+n.ID, -1, "%s: too far behind to be promoted if its primary fails", n.Address)
 		a.suggest(detailsAdvice, "redis-cli -u redis://%s info replication", n.Address)
 	case n.Health == "ok", n.Health == "refuses writes":
 	case n.Health == "full sync" && n.Details != nil && n.Details.RepairState == repairFetching: // see checkStorage

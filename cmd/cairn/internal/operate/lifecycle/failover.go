@@ -59,6 +59,10 @@ func (o *Operator) Failover(ctx context.Context, f Failover) (*Plan, error) {
 		return o.awaitView(ctx, func(v *view) error { return v.checkPromoted(next.ID) })
 	}
 	switch {
+	case next == primary && f.Mode != "" && next.fields["cluster_data_lost"] != "":
+		p.warn("%s has lost data. Its shard continues with the keys that it still has.", next)
+		p.step("failover", next.Addr, fmt.Sprintf("Let %s serve without its lost data", next),
+			func(ctx context.Context) error { return o.send(ctx, next.state.Addr, "CLUSTER", "FAILOVER", f.Mode) })
 	case next == primary && !f.Demote:
 		p.note("%s is already a primary. To promote one of its replicas, name that replica, or pass --demote.", next)
 	case next == primary:

@@ -50,6 +50,7 @@ func (f *fixture) avoidsFirstReplica(nodes []*sim.Node, op operation) {
 	f.do(nodes[1], "CONFIG", "SET", "cluster-replica-no-failover", "yes")
 	promotes(f, "cluster-replica-no-failover", nodes[2])
 	f.do(nodes[1], "CONFIG", "SET", "cluster-replica-no-failover", "no")
+	time.Sleep(2 * time.Second) // it rejoins the in-sync set
 }
 
 func TestSuccessor(t *testing.T) {
