@@ -170,6 +170,7 @@ func (k *Keeper) step(ctx context.Context) (done bool) {
 		return true
 	}
 	in := k.inputs(rep)
+	k.resumed = k.resumed || in.lost // it then leads only if the loss is accepted
 	next := k.state.next(in)
 	if k.suspended && next.act == startLeading {
 		return false

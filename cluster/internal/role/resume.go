@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"slices"
 	"sync"
 	"time"
 
@@ -22,21 +21,26 @@ import (
 // log. Before it resumes, it therefore compares its log with those of its reachable replicas. If
 // one of them continues that log, the primary hands over to it, which loses nothing. A new term
 // would fork the history instead, and one branch would have to be discarded.
+//
+// It also asks the voters which offset it has gossiped as synced. If no reachable copy has that
+// offset, the primary has lost its data.
 
 // compareTimeout is how long a restarted primary waits for a replica that seems to be running.
 const compareTimeout = 2 * time.Second
 
-// logReport is a replica's answer, in JSON, to its restarted primary.
+// logReport is the answer, in JSON, of a replica or a voter to a restarted primary.
 type logReport struct {
 	Terms           []wal.Term
 	End             uint64
 	Epoch, Priority uint64
 	MayLead         bool
+	// Synced is the result of topology.Table.SyncedBy for the primary.
+	Synced uint64
 }
 
 // ServeLogReport answers the Options.AskLog of another node. It does not take the Keeper's lock,
 // which two nodes may hold while they ask each other.
-func (k *Keeper) ServeLogReport(_ slotmap.NodeID, shard []byte) ([]byte, error) {
+func (k *Keeper) ServeLogReport(from slotmap.NodeID, shard []byte) ([]byte, error) {
 	rep := k.Replicator()
 	log, ok := rep.(logHistory)
 	if !ok {
@@ -46,7 +50,7 @@ func (k *Keeper) ServeLogReport(_ slotmap.NodeID, shard []byte) ([]byte, error) 
 	return json.Marshal(shared.Locked(k.o.Table, func(t *topology.Table) logReport {
 		return logReport{
 			Terms: terms, End: st.Offset, Epoch: t.LogEpoch(), Priority: t.Settings().ReplicaPriority,
-			MayLead: t.MayLead(epoch.ShardID(shard), st.Link),
+			MayLead: t.MayLead(epoch.ShardID(shard), st.Link), Synced: t.SyncedBy(from),
 		}
 	}))
 }
@@ -55,15 +59,22 @@ func (k *Keeper) ServeLogReport(_ slotmap.NodeID, shard []byte) ([]byte, error) 
 func (k *Keeper) SetForced(forced bool) { k.forced.Store(forced) }
 
 // yieldToLongerLog reports whether this restarted primary must not start a term, because a replica
-// takes over. The node must hold its lease.
+// takes over or it has lost its data. The node must hold its lease.
 func (k *Keeper) yieldToLongerLog(ctx context.Context, rep Replicator, want topology.Role) (yields bool, _ error) {
 	g := k.o.Lease.Group()
 	if k.resumed || k.forced.Load() || g == nil || !k.o.Lease.Fenced() {
 		return false, nil
 	}
 	if k.yield == nil || k.yield.Expect != want.Epoch {
-		if k.yield = k.compareLogs(ctx, rep); k.yield == nil {
-			return false, nil
+		var outdated bool
+		if k.yield, outdated = k.compareLogs(ctx, rep); k.yield == nil {
+			if outdated {
+				k.o.Logger.Error("cluster: this primary lacks writes that it has synced, so its disk may have been restored from a snapshot; " +
+					"it serves nothing. See cairn cluster status")
+				k.save(func(t *topology.Table) bool { t.SetStoreOutdated(); return true })
+				g.SetDataLost(true)
+			}
+			return outdated, nil
 		}
 		k.o.Logger.Warn("cluster: a replica has writes that this primary has lost; handing over to it", "replica", k.yield.Node)
 	}
@@ -84,34 +95,58 @@ func (k *Keeper) yieldToLongerLog(ctx context.Context, rep Replicator, want topo
 }
 
 // compareLogs returns the grant for the best replica whose log continues this node's, or nil.
-func (k *Keeper) compareLogs(ctx context.Context, rep Replicator) *epoch.Request {
+// outdated is set if this node is known to lack synced writes.
+func (k *Keeper) compareLogs(ctx context.Context, rep Replicator) (_ *epoch.Request, outdated bool) {
 	t := k.o.Table.Lock()
-	s, self, lossy := t.ShardOf(t.Self()), t.Self(), t.ExcludesOnlyForLag()
+	s, self, lossy, bounded := t.ShardOf(t.Self()), t.Self(), t.ExcludesOnlyForLag(), t.Settings().BoundsLag()
+	grants := t.Grants()
 	k.o.Table.Unlock()
 	log, ok := rep.(logHistory)
 	if !ok || s == nil || s.Primary != self {
-		return nil
+		return nil, false
 	}
-	terms, end := log.Terms(), rep.End()
-	replicas := slices.DeleteFunc(slices.Clone(s.Members), func(id slotmap.NodeID) bool { return id == self })
-	members := make([]policy.Member, len(replicas))
+	asked := s.Members
+	if bounded && grants.SlotsOf(s.ID).Len() > 0 {
+		asked = union(asked, grants.Voters)
+	}
+	terms, end, synced := log.Terms(), rep.End(), uint64(0)
+	reports := k.askLogs(ctx, without(asked, []slotmap.NodeID{self}), s.ID)
+	for _, r := range reports {
+		if bounded {
+			synced = max(synced, r.Synced)
+		}
+	}
+	var members []policy.Member
+	for id, r := range reports {
+		longer := r.End > end && r.End >= synced && wal.CommonPoint(terms, end, r.Terms, r.End) == end
+		members = append(members, policy.Member{
+			ID: string(id), Unwilling: !r.MayLead, Behind: !longer || !s.Eligible(id) && !lossy,
+			Term: r.Epoch, Offset: r.End, Priority: r.Priority,
+		})
+	}
+	best, _ := policy.Successor(members, policy.Election)
+	if best == "" {
+		return nil, end < synced
+	}
+	return &epoch.Request{Op: epoch.OpPrimary, Shard: s.ID, Node: slotmap.NodeID(best), Expect: s.Epoch, Lossy: lossy}, true
+}
+
+// askLogs returns the reports of the nodes that answer.
+func (k *Keeper) askLogs(ctx context.Context, ids []slotmap.NodeID, shard epoch.ShardID) map[slotmap.NodeID]logReport {
+	reports := make(map[slotmap.NodeID]logReport)
+	var mu sync.Mutex
 	var asking sync.WaitGroup
-	for i, id := range replicas {
+	for _, id := range ids {
 		asking.Go(func() {
-			r, err := k.askLog(ctx, id, s.ID)
-			longer := r.End > end && wal.CommonPoint(terms, end, r.Terms, r.End) == end
-			members[i] = policy.Member{
-				ID: string(id), Down: err != nil, Unwilling: !r.MayLead, Behind: !longer || !s.Eligible(id) && !lossy,
-				Term: r.Epoch, Offset: r.End, Priority: r.Priority,
+			if r, err := k.askLog(ctx, id, shard); err == nil {
+				mu.Lock()
+				defer mu.Unlock()
+				reports[id] = r
 			}
 		})
 	}
 	asking.Wait()
-	best, _ := policy.Successor(members, policy.Election)
-	if best == "" {
-		return nil
-	}
-	return &epoch.Request{Op: epoch.OpPrimary, Shard: s.ID, Node: slotmap.NodeID(best), Expect: s.Epoch, Lossy: lossy}
+	return reports
 }
 
 func (k *Keeper) askLog(ctx context.Context, id slotmap.NodeID, shard epoch.ShardID) (r logReport, _ error) {

@@ -40,6 +40,33 @@ func (t *Table) InContact(id slotmap.NodeID) bool { return t.alive(id) && t.hasG
 // an election is waiting for a candidate.
 type minOffset struct{ epoch, offset, logEpoch uint64 }
 
+// syncedOffset is the highest MinOffset that a node has gossiped in an epoch. Unlike the node's
+// record, it survives the node's restart from a disk snapshot.
+type syncedOffset struct {
+	shard         slotmap.NodeID
+	epoch, offset uint64
+}
+
+// raiseSynced updates synced from the record. A node that has lost its data knows so, and may
+// continue with a shorter log.
+func (p *peer) raiseSynced() {
+	if p.Lost || p.Shard != p.synced.shard || p.Epoch > p.synced.epoch {
+		p.synced = syncedOffset{shard: p.Shard, epoch: p.Epoch}
+	}
+	if p.Epoch == p.synced.epoch {
+		p.synced.offset = max(p.synced.offset, p.MinOffset)
+	}
+}
+
+// SyncedBy returns an offset that a primary is known to have synced in its current epoch, or 0.
+func (t *Table) SyncedBy(id slotmap.NodeID) uint64 {
+	s, p := t.ShardOf(id), t.peers[id]
+	if s == nil || p == nil || p.synced.shard != s.ID || p.synced.epoch != s.Epoch {
+		return 0
+	}
+	return p.synced.offset
+}
+
 // SetMinOffset raises the Tracking.MinOffset of an epoch in which this node is the primary. It
 // never exceeds the argument of SetOffset.
 func (t *Table) SetMinOffset(at, off uint64) {

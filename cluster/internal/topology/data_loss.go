@@ -48,6 +48,13 @@ func (t *Table) SetDataLost() {
 	t.touch()
 }
 
+// SetStoreOutdated records that this node's store is an older state of the one that it last ran
+// with. nodes.conf is as old, so no term identifies the missing store.
+func (t *Table) SetStoreOutdated() {
+	t.missingEpoch, t.logTerm = max(t.logEpoch, 1), ""
+	t.SetDataLost()
+}
+
 // AcceptDataLoss makes the current store the data of a node that has no Raft group.
 func (t *Table) AcceptDataLoss() {
 	t.me().Lost, t.missingEpoch = false, 0
@@ -64,7 +71,7 @@ func (t *Table) AbandonStore() { t.missingEpoch = 0 }
 // ServesAloneWithoutData reports whether this node, after a loss, serves a shard without replicas.
 // A cache (cluster-replica-validity-factor 0) starts empty.
 func (t *Table) ServesAloneWithoutData() bool {
-	return !t.StoreMissing() || t.set.ValidityFactor == 0 && t.set.ReplicationAcks == 0
+	return t.DataLost() && !t.StoreMissing() || t.set.ValidityFactor == 0 && t.set.ReplicationAcks == 0
 }
 
 // SetLogTerm names the latest term that this node has synced, and reports whether nodes.conf

@@ -87,6 +87,7 @@ func (t *Table) accept(r *Record, now int64) bool {
 		return false
 	}
 	p.Record = *r
+	p.raiseSynced()
 	t.recordReports(p, now)
 	return true
 }

@@ -80,6 +80,7 @@ type Table struct {
 // peer is one known node.
 type peer struct {
 	Record
+	synced  syncedOffset
 	created int64
 	// stored is set if the record was loaded from nodes.conf and has not been confirmed since this
 	// node started.

@@ -222,3 +222,30 @@ func TestMissingStoreIsNotEmpty(t *testing.T) {
 		})
 	}
 }
+
+// TestRestoredPrimaryIsDisproved restores the only current copy from a disk snapshot.
+func TestRestoredPrimaryIsDisproved(t *testing.T) {
+	skipVariant(t)
+	Run(t, func(t *testing.T, s *Sim) {
+		nodes := oneShard(t, s, 1, 2)
+		primary := nodes[0]
+		time.Sleep(electionTime)
+		snapshot := primary.CopyDisk()
+		storeOldKey(t, primary, 0)
+		time.Sleep(longOutage)
+		primary.Kill()
+		primary.RestoreDisk(snapshot)
+		for range 2 {
+			primary.Start()
+			time.Sleep(electionTime)
+			if v, err := primary.Do("GET", tagIn(0)); err == nil && !v.IsError() {
+				t.Fatalf("got %v from a restored disk, which has lost the key", v)
+			}
+			primary.Stop()
+		}
+		primary.Start()
+		time.Sleep(electionTime)
+		endWait(t, s, primary)
+		eventually(t, primary, "SET", "key", "value")
+	})
+}
