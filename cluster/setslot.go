@@ -47,12 +47,6 @@ func (c *slotCommands) Stable(slot uint16) error {
 	return c.awaitMark(c.table.Mark(topology.StableLine(slot), func(t *topology.Table) error { t.Stable(slot); return nil }))
 }
 
-// SourceReplaced reports whether the source of an IMPORTING slot is known to have failed over since
-// the slot was marked.
-func (c *slotCommands) SourceReplaced(slot uint16) bool {
-	return shared.Locked(c.table, func(t *topology.Table) bool { return t.SourceReplaced(slot) })
-}
-
 // SaveMarks appends all queued marks to nodes.conf.
 func (c *slotCommands) SaveMarks() error { return c.table.SaveMarks() }
 

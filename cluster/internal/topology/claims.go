@@ -133,7 +133,6 @@ func (t *Table) Import(slot uint16, from slotmap.NodeID) error {
 		return err
 	}
 	t.importing[slot] = from
-	t.sourceReplaced.Del(slot)
 	return nil
 }
 

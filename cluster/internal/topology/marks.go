@@ -68,14 +68,9 @@ func (t *Table) updateMarks(joined bool) {
 			delete(t.importing, slot)
 		} else if s := t.ShardOf(from); s != nil && s.Primary == owner && owner != from {
 			t.importing[slot] = owner
-			t.sourceReplaced.Add(slot)
 		}
 	}
 }
-
-// SourceReplaced reports whether this process has seen the source of an IMPORTING slot fail over
-// since the mark was last set.
-func (t *Table) SourceReplaced(slot uint16) bool { return t.sourceReplaced.Has(slot) }
 
 // MarkSet is a copy of a shard's marks. Its fields are sent between nodes by name.
 type MarkSet struct {

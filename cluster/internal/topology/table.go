@@ -27,9 +27,8 @@ type Table struct {
 	local map[uint16]override
 	// migrating and importing hold the marks set by CLUSTER SETSLOT, with the other node involved.
 	migrating, importing map[uint16]slotmap.NodeID
-	// marksEpoch is the stamp of the marks. See marks.go, also for sourceReplaced.
-	marksEpoch     uint64
-	sourceReplaced slotmap.Set
+	// marksEpoch is the stamp of the marks. See marks.go.
+	marksEpoch uint64
 
 	owners *slotmap.Map // computed by fold
 	// grants is the Raft group's table. Once the group is formed, it is the only authority on slots
