@@ -26,7 +26,7 @@ type Replicator interface {
 	// Push sends the whole log to the replicas immediately and makes them acknowledge without delay
 	// until done is called.
 	Push() (done func(), err error)
-	// WaitAcked waits until the replicas allow the replies up to off. It returns an error on timeout.
+	// WaitAcked waits until the replicas allow the replies up to off, or a timeout passes.
 	WaitAcked(ctx context.Context, off uint64) error
 	// Acks returns the replicas' acknowledgements, and the gate of the node's replies.
 	Acks() *replication.Acks

@@ -63,7 +63,7 @@ func TestFinalOffsetOutlivesTheProcess(t *testing.T) {
 	expect("without the data", 0)
 }
 
-// TestStoppedReplicaBarsItself stops a replica with 500 bytes of log, and restarts it without gossip.
+// TestStoppedReplicaBarsItself stops a replica at offset 500, and restarts it without gossip.
 func TestStoppedReplicaBarsItself(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
