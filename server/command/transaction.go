@@ -6,6 +6,7 @@ import (
 	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/engine/types"
 	"github.com/cairndb/cairn/server/command/arg"
+	"github.com/cairndb/cairn/server/config"
 	"github.com/cairndb/cairn/server/internal/budget"
 	"github.com/cairndb/cairn/server/internal/clients"
 	"github.com/cairndb/cairn/server/node"
@@ -184,7 +185,7 @@ func (s *Session) QueueNeeds(n *node.Node, slots []uint16) (needs QueueNeeds) {
 		revocable = revocable && !irrevocable(q)
 		needs.Write = needs.Write || q.Cmd.Writes(n)
 		needs.World = needs.World || q.Cmd.Flags&(World|UsesIndexes) != 0
-		waits := q.Cmd.WaitsForOthers(n.Cluster != nil)
+		waits := q.Cmd.WaitsForOthers(n.Cluster != nil) || n.Cluster != nil && setsClusterWide(q.Cmd, q.Args)
 		needs.Waits = needs.Waits || waits
 		needs.Slow = needs.Slow || waits || q.Cmd.Flags&(Slow|RunsCommands|UsesIndexes) != 0
 		needs.Claims = needs.Claims || n.Cluster != nil && q.Cmd.changesClaims()
@@ -203,6 +204,12 @@ func (s *Session) QueueNeeds(n *node.Node, slots []uint16) (needs QueueNeeds) {
 	}
 	needs.Slots = slots
 	return needs
+}
+
+// setsClusterWide reports whether a request names a directive whose change needs a quorum.
+func setsClusterWide(c *Command, args [][]byte) bool {
+	return (c.Name == "config|set" || c.Name == "config|persist") &&
+		slices.ContainsFunc(args[2:], func(a []byte) bool { return config.ClusterWide(string(a)) })
 }
 
 // AllArgSlots appends the slot of every argument, for a malformed request whose keys cannot be

@@ -72,7 +72,7 @@ const (
 	ErrOtherDB        = "TRYAGAIN The slot is being migrated key by key and accepts no new keys outside database 0"
 	ErrSlotsImporting = "TRYAGAIN A single database cannot be flushed while slots are being imported"
 	ErrSlotMoving     = "TRYAGAIN The slot is being migrated to another node"
-	ErrMixedExec      = "ERR commands that change the cluster's slots or nodes, or this node's role, may wait for other nodes and cannot share a transaction with key commands"
+	ErrMixedExec      = "ERR commands that change the cluster's slots, nodes or settings, or this node's role, may wait for other nodes and cannot share a transaction with key commands"
 	ErrTryAgain       = "TRYAGAIN Multiple keys request during rehashing of slot"
 	ErrNodeStopping   = "CLUSTERDOWN This node is shutting down; the request was not executed"
 	ErrSlotUnserved   = "CLUSTERDOWN Hash slot not served"

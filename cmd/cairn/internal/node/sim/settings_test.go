@@ -108,6 +108,22 @@ func TestSettingsStayInTheirCluster(t *testing.T) {
 	})
 }
 
+// A transaction must not wait for the voters while it holds the locks of keys.
+func TestSettingsChangeHoldsNoLocks(t *testing.T) {
+	Run(t, func(t *testing.T, s *Sim) {
+		nodes := formShards(t, s.StartNodes(3), 3)
+		multi, change, exec := []string{"MULTI"}, []string{"CONFIG", "SET", "backup-keep", "90"}, []string{"EXEC"}
+		v, _ := dial(t, nodes[0]).Pipeline(multi, []string{"SET", "{" + tagIn(0) + "}", "v"}, change, exec)
+		if !strings.Contains(v.Text, "cannot share a transaction") {
+			t.Errorf("with a key: got %v, want a rejection", v)
+		}
+		if v, err := dial(t, nodes[0]).Pipeline(multi, change, exec); err != nil || v.String() != "*[+OK]" {
+			t.Errorf("alone: got %v, %v, want OK", v, err)
+		}
+		expectSetting(t, "backup-keep", "90", nodes...)
+	})
+}
+
 func TestSettingsNeedQuorum(t *testing.T) {
 	Run(t, func(t *testing.T, s *Sim) {
 		nodes := formShards(t, s.StartNodes(3), 3)
