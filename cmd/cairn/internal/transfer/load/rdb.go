@@ -72,6 +72,9 @@ func (r *Snapshot) Keys(yield func([]string) error) error {
 		if err != nil {
 			return fmt.Errorf("%s, %w", r.Name, err)
 		}
+		if r.Left.fork != nil && r.File.RedisVersion+r.File.ValkeyVersion != "" {
+			r.Left.fork = nil // rollback files have neither field, so the name is a coincidence
+		}
 		if r.File.Rollback != "" {
 			r.Left.noteFork(forkInField, r.File.Rollback)
 			r.File.Rollback = ""
