@@ -99,7 +99,8 @@ func (l *loop) dateInput(c *conn) {
 	switch {
 	case c.hungUp.Load():
 	case a.clock-since >= lateInput && l.srv.hasHungUp(c):
-		c.arrival.setTime(since)
+		// Earlier requests may have been dated later, and must not overtake those that follow them.
+		c.arrival.setTime(max(since, c.arrival.time()))
 	default:
 		c.arrival.setTime(a.clock)
 	}
