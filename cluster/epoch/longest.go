@@ -111,7 +111,11 @@ func (g *Group) removeLongestLease() error {
 
 // mayPromise reports whether a restart of this voter would outwait a lease that starts now.
 func (g *Group) mayPromise(now, lease time.Duration) bool {
-	return g.longest.note(now, lease) || g.saveLongestLease() == nil && g.longest.note(now, lease)
+	if g.longest.note(now, lease) || g.saveLongestLease() == nil && g.longest.note(now, lease) {
+		return true
+	}
+	// A voter on a full disk keeps granting the leases that a restart with its settings outwaits.
+	return lease <= g.o.Lease
 }
 
 // maintainLongestLease shortens the quiet period of this voter's next start once the longer leases
