@@ -47,10 +47,15 @@ func (c *Config) JoinCluster(id string) error {
 	}
 	c.state.cluster = id
 	clear(c.state.entries)
-	if id != "" {
-		return nil // saved with the first entries
-	}
 	return c.saveState()
+}
+
+// AwaitsClusterValues reports whether the node has joined the cluster, possibly before a restart,
+// and has received none of its values.
+func (c *Config) AwaitsClusterValues(id string) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.state.cluster == id && len(c.state.entries) == 0
 }
 
 // HasClusterValues reports whether the node has the cluster's value of each cluster-wide directive.

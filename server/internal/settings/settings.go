@@ -99,8 +99,10 @@ func (m *Manager) follow() cluster.Membership {
 		return in
 	}
 	m.followed = in.Cluster
+	// A member without saved values was upgraded and keeps its own, unless it was still joining.
+	joining := m.o.Config.AwaitsClusterValues(string(in.Cluster))
 	err := m.o.Config.JoinCluster(string(in.Cluster))
-	if in.Established {
+	if in.Established && !joining {
 		err = m.o.Config.InitClusterValues()
 	}
 	m.logSaveError(err)
