@@ -13,6 +13,7 @@ import (
 // differs lists the intentional differences from Redis 7.0, and those between Redis 7.0 and 7.2.
 var differs = map[string]string{
 	"appendonly":                "the log is always enabled, and the default reflects that",
+	"appendfsync":               "an acknowledged write is on disk by default",
 	"save":                      "the test's redis-server is started without snapshots",
 	"enable-debug-command":      "the test's redis-server is started with it enabled",
 	"io-threads":                "the default grows with the number of cores",

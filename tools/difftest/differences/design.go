@@ -350,7 +350,7 @@ var replication = []Difference{
 		Name:     "saving",
 		Commands: "bgrewriteaof bgsave info save",
 		Cairn:    "`SAVE`, `BGSAVE` and `BGREWRITEAOF` flush the store and sync the log; they write no dump file. The `aof_*` fields of `INFO` describe the log, and `rdb_changes_since_last_save` is 0.",
-		Note:     "Acknowledged writes are already in the log, subject to `appendfsync`.",
+		Note:     "Acknowledged writes are already in the log. `appendfsync` defaults to `always`; Redis's default is `everysec`.",
 	},
 	{
 		Name:     "SHUTDOWN",
