@@ -11,3 +11,13 @@ func (c *Cluster) SetDataLost() {
 	}
 	c.table.PublishDeferred()
 }
+
+// BeforeSync must succeed before this replica writes anything that it receives from a primary.
+func (c *Cluster) BeforeSync() error {
+	if c.table.View().Synced() {
+		return nil
+	}
+	c.table.Lock().AbandonStore()
+	c.table.Unlock()
+	return c.table.Save()
+}

@@ -59,6 +59,9 @@ type Options struct {
 	// SamePrimary reports whether this replica's data came from its current primary, with no
 	// failover since. If nil, the primary is identified by its address, which is saved in Dir.
 	SamePrimary func() bool
+	// BeforeSync is called whenever a primary has accepted this replica, before the store changes.
+	// An error fails the attempt. It may be nil.
+	BeforeSync func() error
 	// BeforeDiscard is called before this replica discards the records of s from an offset on,
 	// which its primary lacks. s does not change during the call. Every attempt to sync calls it
 	// again, and an error fails the attempt. It may be nil.

@@ -156,6 +156,9 @@ func (c *linkConn) follow(ctx context.Context) (err error) {
 	if err == nil {
 		err = c.checkDecision(mode, common)
 	}
+	if before := c.l.m.o.BeforeSync; err == nil && before != nil {
+		err = before()
+	}
 	if err != nil {
 		return err
 	}

@@ -43,17 +43,19 @@ func newReplication(n *Node) *Replication {
 	var samePrimary func() bool
 	var members func() []string
 	var onSetAside func()
+	var beforeSync func() error
 	if n.Cluster != nil {
 		id = func() string { return string(n.Cluster.View().Self().ID) }
 		samePrimary = n.Cluster.SamePrimary
 		members = r.shardMembers
 		onSetAside = n.Cluster.SetDataLost
+		beforeSync = n.Cluster.BeforeSync
 	}
 	r.Manager = replication.NewManager(n.Store, replication.Options{
 		NodeID: n.RunID, CurrentID: id, Shard: n.shardData, FS: n.fs, Dir: n.Config.Dir(), LogSegmentBytes: n.Config.LogSegmentSize(),
 		Replace: n.replaceStore, Logger: n.Logger, OnMessage: n.primaryMessageHandler(), Dial: n.dialPrimary, Login: n.loginToPeer,
 		SamePrimary: samePrimary, Members: members, AckNote: n.Search.ReportUses, OnAckNote: n.Search.UsesReported,
-		OnSetAside: onSetAside, Differs: func() bool { return n.Healer.Differs() },
+		OnSetAside: onSetAside, BeforeSync: beforeSync, Differs: func() bool { return n.Healer.Differs() },
 		OnCompared: func(equal, different []uint16) { n.Healer.Compared(equal, different) }, BeforeDiscard: n.Rollbacks.Save,
 	}, r.settings())
 	if n.Cluster == nil {

@@ -260,8 +260,6 @@ func (k *Keeper) follow(rep Replicator, want topology.Role) error {
 	// The first sync discards the data of the node's previous shard. After a crash, the node must
 	// not pass for a copy of that shard.
 	if !k.o.Table.View().Synced() {
-		k.o.Table.Lock().AbandonStore()
-		k.o.Table.Unlock()
 		if err := k.o.Table.Save(); err != nil {
 			return err
 		}

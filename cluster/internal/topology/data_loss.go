@@ -65,8 +65,16 @@ func (t *Table) AcceptDataLoss() {
 func (t *Table) StoreMissing() bool { return t.missingEpoch != 0 }
 
 // AbandonStore must be saved before a node whose store is missing syncs. The incomplete copy would
-// otherwise pass for that store, whose terms it has.
+// otherwise pass for that store, whose terms it has. Until a primary has accepted the node, that
+// store may be the shard's only copy.
 func (t *Table) AbandonStore() { t.missingEpoch = 0 }
+
+// disownData records that this node has joined a shard of which its store, even if it is missing
+// and returns, is no copy.
+func (t *Table) disownData() {
+	me := t.me()
+	t.logEpoch, t.missingEpoch, me.Unlinked, me.Unsynced = 0, 0, true, true
+}
 
 // ServesAloneWithoutData reports whether this node, after a loss, serves a shard without replicas.
 // A cache (cluster-replica-validity-factor 0) starts empty.

@@ -63,3 +63,15 @@ func TestLostReplica(t *testing.T) {
 		t.Error("an operator cannot force a primary to start without its data")
 	}
 }
+
+// TestMovedNodeAbandonsMissingStore checks that a store cannot return as a copy of another shard.
+func TestMovedNodeAbandonsMissingStore(t *testing.T) {
+	t.Parallel()
+	tab := formedTable(t)
+	tab.SetStoreOutdated()
+	tab.me().Shard = digitID("9")
+	tab.Learn(ownShard(t, digitID("b"), 2, 5), 0)
+	if tab.StoreMissing() {
+		t.Error("the node still waits for the store of its former shard")
+	}
+}

@@ -103,7 +103,7 @@ func (t *Table) syncRecord() {
 	if me.Shard != s.ID {
 		t.promised = 0 // the promise concerned another shard's primary
 		if primary != "" {
-			t.logEpoch, me.Unlinked, me.Unsynced = 0, true, true
+			t.disownData()
 		}
 	}
 	if me.Shard != s.ID || me.Primary != primary || me.Epoch != s.Epoch {
@@ -186,7 +186,7 @@ func (t *Table) Replicate(id slotmap.NodeID) error {
 	me := t.me()
 	if shard := t.shardID(t.peers[id]); me.Primary != id {
 		if me.Shard != shard {
-			t.logEpoch, me.Unlinked, me.Unsynced = 0, true, true
+			t.disownData()
 			clear(t.importing)
 		}
 		me.Primary, me.Shard, me.Slots = id, shard, nil

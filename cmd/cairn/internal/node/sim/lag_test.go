@@ -164,7 +164,7 @@ func endWait(t *testing.T, s *Sim, seed *Node) {
 	}
 }
 
-// TestMissingStoreIsNotEmpty starts a primary without its store, while no other copy is current.
+// TestMissingStoreIsNotEmpty starts a node without its store, while no other copy is current.
 func TestMissingStoreIsNotEmpty(t *testing.T) {
 	skipVariant(t)
 	t.Parallel()
@@ -221,6 +221,23 @@ func TestMissingStoreIsNotEmpty(t *testing.T) {
 			})
 		})
 	}
+	t.Run("replica", func(t *testing.T) {
+		Run(t, func(t *testing.T, s *Sim) {
+			nodes := oneShard(t, s, 2, 3)
+			primary, replica := nodes[0], nodes[1]
+			awaitInSync(t, replica)
+			storeOldKey(t, primary, 1)
+			time.Sleep(2 * time.Second)
+			killAll(nodes[:2])
+			restore := hideStore(t, replica)
+			replica.Start()
+			time.Sleep(electionTime)
+			replica.Stop()
+			restore()
+			replica.Start()
+			checkOldKey(t, nodes[1:])
+		})
+	})
 }
 
 // TestRestoredPrimaryIsDisproved restores the only current copy from a disk snapshot.
