@@ -122,16 +122,21 @@ func TestFix(t *testing.T) {
 	}
 
 	want["unowned"] = fill(t, a, 15, fixKeys)
-	do(t, a, "CLUSTER", "DELSLOTS", "15")
+	split := fill(t, a, 18, fixKeys)
+	want["unowned, with keys on two nodes"] = split
+	do(t, b, "CLUSTER", "SETSLOT", "18", "IMPORTING", idOf(t, a))
+	migrateTo(t, a, b, split[fixKeys/3:])
+	do(t, b, "CLUSTER", "SETSLOT", "18", "STABLE")
+	do(t, a, "CLUSTER", "DELSLOTS", "15", "18")
 	for _, n := range nodes {
 		poll.Succeeds(t, time.Minute, func() error {
-			if info := do(t, n, "CLUSTER", "INFO"); !strings.Contains(info, "cluster_slots_assigned:16383") {
+			if info := do(t, n, "CLUSTER", "INFO"); !strings.Contains(info, "cluster_slots_assigned:16382") {
 				return fmt.Errorf("%s", info)
 			}
 			return nil
 		})
 	}
-	wants(t, "unowned", fix(), "Fixing slots coverage")
+	wants(t, "unowned", fix(), "Fixing slots coverage", "Covering slot 18 moving keys")
 
 	db := startWriters(t, nodes, 0, false).db
 	for name, keys := range want {

@@ -31,7 +31,7 @@ func tryManage(t *testing.T, args ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, testnode.Peer(t, "redis-cli"), append([]string{"--cluster"}, args...)...)
-	cmd.Stdin = strings.NewReader("yes\n")
+	cmd.Stdin = strings.NewReader("yes\nyes\n") // fix asks once for each kind of uncovered slot
 	out, err := cmd.CombinedOutput()
 	return string(out), err
 }

@@ -34,7 +34,7 @@ const (
 	opRelease = "release" // to the source: confirm that the slot may change owner
 	opReturn  = "return"  // to the source: take some keys back, and return whether none were left
 	opSend    = "send"    // to the source: migrate some keys, and return whether none were left
-	opFind    = "find"    // to any primary: return the ranges among Slots in which it has keys
+	opFind    = "find"    // to any primary: return its number of keys in each of Slots
 )
 
 var errRequest = errors.New("invalid key migration request")

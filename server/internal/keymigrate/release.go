@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"maps"
+	"slices"
 
 	"github.com/cairndb/cairn/cluster"
 	"github.com/cairndb/cairn/cluster/slotmap"
@@ -14,8 +16,9 @@ import (
 
 var errKeysLeft = errors.New("it still holds keys for this hash slot; migrate them first")
 
-// A slot changes owner only if no other shard has keys in it. The methods in this file block, and
-// the store must not be pinned.
+// A slot changes owner only if no other shard has keys in it. An unassigned slot with keys on
+// several shards goes to the one with the most, because redis-cli --cluster fix assigns it before
+// it moves the others. The methods in this file block, and the store must not be pinned.
 
 // Assign implements SETSLOT NODE.
 func (m *Manager) Assign(slot uint16, to slotmap.NodeID) error {
@@ -91,8 +94,8 @@ func (m *Manager) DelSlots(set *slotmap.Set, taking bool) error {
 	return m.o.Cluster.DelSlots(set, taking)
 }
 
-// checkUnassigned returns an error unless next is the node that has the keys of some unassigned
-// slots. Before the Raft group has formed, nodes claim their slots without knowing each other.
+// checkUnassigned returns an error if another primary has more keys than next in an unassigned
+// slot. Before the Raft group has formed, nodes claim their slots without knowing each other.
 func (m *Manager) checkUnassigned(set *slotmap.Set, next *cluster.Node) error {
 	if !m.o.Cluster.Formed() {
 		return nil
@@ -101,27 +104,28 @@ func (m *Manager) checkUnassigned(set *slotmap.Set, next *cluster.Node) error {
 	if err != nil {
 		return err
 	}
-	empty := *set
-	for slot := range eachSlot(own) {
-		empty.Del(slot)
-	}
 	for _, n := range m.o.Cluster.View().Nodes() {
-		if n.ID == next.ID || n.Primary != "" || empty.Len() == 0 {
+		if n.ID == next.ID || n.Primary != "" {
 			continue
 		}
-		if found, err := m.keysOn(n, &empty); err != nil {
+		found, err := m.keysOn(n, set)
+		if err != nil {
 			return err
-		} else if len(found) > 0 {
-			return refuse("Node %s has keys in slot %d: assign the slot to that node, or delete them there with CLUSTER TRIMSLOTS",
-				n.Endpoint(n.Port == 0), found[0].First)
+		}
+		for _, slot := range slices.Sorted(maps.Keys(found)) {
+			if found[slot] > own[slot] {
+				return refuse("Node %s has keys in slot %d (%d, and the new owner has %d): run redis-cli --cluster fix, "+
+					"which assigns the slot to the node with the most keys and moves the others there",
+					n.Endpoint(n.Port == 0), slot, found[slot], own[slot])
+			}
 		}
 	}
 	return nil
 }
 
-// keysOn returns the slots of a set in which a primary has keys. It retries while the node may only
-// be starting or joining.
-func (m *Manager) keysOn(n *cluster.Node, set *slotmap.Set) (found []slotmap.Range, err error) {
+// keysOn returns a primary's number of keys in each slot of a set. It retries while the node may
+// only be starting or joining.
+func (m *Manager) keysOn(n *cluster.Node, set *slotmap.Set) (found map[uint16]int64, err error) {
 	if n.Myself {
 		return m.findKeys(set.Ranges())
 	}
@@ -137,17 +141,17 @@ func (m *Manager) keysOn(n *cluster.Node, set *slotmap.Set) (found []slotmap.Ran
 	}
 }
 
-// findKeys returns the slots among some unassigned ones in which this node has keys.
-func (m *Manager) findKeys(ranges []slotmap.Range) ([]slotmap.Range, error) {
-	var found slotmap.Set
+// findKeys counts this node's keys in some unassigned slots, and omits the empty ones.
+func (m *Manager) findKeys(ranges []slotmap.Range) (map[uint16]int64, error) {
+	found := make(map[uint16]int64)
 	for slot := range eachSlot(ranges) {
 		if left, err := m.strayKeys(slot); err != nil {
 			return nil, err
 		} else if left > 0 {
-			found.Add(slot)
+			found[slot] = left
 		}
 	}
-	return found.Ranges(), nil
+	return found, nil
 }
 
 func eachSlot(ranges []slotmap.Range) iter.Seq[uint16] {

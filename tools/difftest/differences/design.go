@@ -391,7 +391,7 @@ var replication = []Difference{
 	{
 		Name:     "SETSLOT on the target",
 		Commands: "cluster|setslot",
-		Cairn:    "`CLUSTER SETSLOT … NODE` and `ADDSLOTS` are rejected if another shard has keys in the slot, or does not respond. `SETSLOT … STABLE` first returns the migrated keys.",
+		Cairn:    "`CLUSTER SETSLOT … NODE` and `ADDSLOTS` are rejected if another shard has keys in the slot (if it is unassigned, more keys than the new owner), or does not respond. `SETSLOT … STABLE` first returns the migrated keys.",
 		Note:     "The remaining keys would become unreachable.",
 	},
 	{

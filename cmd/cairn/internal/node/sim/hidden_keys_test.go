@@ -135,3 +135,32 @@ func TestSlotStaysWithItsKeys(t *testing.T) {
 		}
 	})
 }
+
+// TestStrayKeyWinsNoSlot unassigns a slot that has keys on two shards.
+func TestStrayKeyWinsNoSlot(t *testing.T) {
+	skipVariant(t)
+	Run(t, func(t *testing.T, s *Sim) {
+		nodes := formShards(t, s.StartNodes(3), 3)
+		owner, other := nodes[0], nodes[1]
+		eventually(t, owner, "MSET", nameIn(0, "a"), "v", nameIn(0, "b"), "v")
+		do(t, other, "CLUSTER", "SETSLOT", "0", "IMPORTING", idOf(t, owner))
+		asking := []string{"ASKING"}
+		if v, err := dial(t, other).Pipeline(asking, []string{"SET", nameIn(0, "stray"), "v"}); err != nil || v.IsError() {
+			t.Fatalf("got %v, %v", v, err)
+		}
+		do(t, other, "CLUSTER", "SETSLOT", "0", "STABLE")
+		do(t, owner, "CLUSTER", "DELSLOTS", "0")
+		time.Sleep(3 * time.Second)
+
+		const want = "has keys in slot 0"
+		wantErrorReply(t, other, want, "CLUSTER", "ADDSLOTS", "0")
+		for _, n := range nodes {
+			wantErrorReply(t, n, want, "CLUSTER", "SETSLOT", "0", "NODE", idOf(t, other))
+		}
+		do(t, owner, "CLUSTER", "ADDSLOTS", "0")
+		awaitHealthy(t, nodes, 0)
+		if got := do(t, owner, "EXISTS", nameIn(0, "a"), nameIn(0, "b")); got != "2" {
+			t.Errorf("got %s keys, want 2", got)
+		}
+	})
+}
