@@ -59,8 +59,8 @@ const (
 	// ErrNotAcked is for writes that were applied on this node but may be lost in a failover.
 	// MIGRATE compares another node's reply with this text, so it must not change.
 	ErrNotAcked = "NOREPLICAS The write may or may not stand: fewer replicas than replication-acks asks for have acknowledged it in time."
-	// ErrLagging is ErrNotAcked without replication-acks.
-	ErrLagging = "NOREPLICAS The write may have been applied: an in-sync replica lags, and the Raft group has not removed it in time."
+	// ErrLagging is ErrNotAcked without replication-acks. MIGRATE must recognize it as uncertain.
+	ErrLagging = ErrWriteUncertain + "an in-sync replica lags, and the Raft group has not removed it in time."
 
 	// ErrSubscribed follows the name of a command that a RESP2 connection cannot use while it is
 	// subscribed.

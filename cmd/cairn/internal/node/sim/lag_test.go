@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/cairndb/cairn/replication"
+	"github.com/cairndb/cairn/server/resp"
 	"github.com/cairndb/cairn/tools/durability"
 	"github.com/cairndb/cairn/tools/poll"
 )
@@ -42,6 +43,9 @@ func TestFailoverLosesOneSecond(t *testing.T) {
 				t.Fatal(err)
 			}
 			if v.IsError() {
+				if !strings.HasPrefix(v.Text, resp.ErrWriteUncertain) { // as MIGRATE requires
+					t.Errorf("got %v for a write that has run, want an uncertain outcome", v)
+				}
 				break
 			}
 			if age := time.Since(began); age > replication.MaxLag+writeInterval {
