@@ -85,9 +85,10 @@ func TestConfine(t *testing.T) {
 		login(rules)
 		expect(t, c, "+OK", "CAIRN.PROXY", "CONFINE", "{a}")
 	}
-	for _, call := range []string{"'KEYS','*'", "'FLUSHALL'", "'FT._LIST'", "'TS.QUERYINDEX','a=b'"} {
+	for _, call := range []string{"'KEYS','*'", "'RANDOMKEY'", "'FT._LIST'", "'TS.QUERYINDEX','a=b'"} {
 		expectPart(t, c, "outside the user's namespace", "EVAL", "redis.pcall("+call+")", "0")
 	}
+	expectPart(t, c, "no permissions to write all keys", "EVAL", "return redis.pcall('FLUSHALL')", "0")
 	must(t, c, "RPUSH", "{a}list", "1")
 	must(t, c, "SET", "{a}1", "2")
 	expect(t, c, `*[$"1" $"2"]`, "SORT", "{a}list", "BY", "{a}*", "GET", "#", "GET", "{a}*")

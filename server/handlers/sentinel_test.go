@@ -35,6 +35,10 @@ func TestSentinelMode(t *testing.T) {
 	if err := testnode.WaitClusterOK(nodes, time.Minute); err != nil {
 		t.Fatal(err)
 	}
+	// A node publishes no events for the first state that it observes, so let that settle.
+	if err := testnode.WaitVoters(nodes, len(nodes), time.Minute); err != nil {
+		t.Fatal(err)
+	}
 	checkSentinelHandshakes(t, dial(primary), dial(primary))
 	address := fmt.Sprintf(`*[$%q $"%d"]`, primary.Host(), primary.Port)
 	expect(t, conns[2], address, "SENTINEL", "GET-PRIMARY-ADDR-BY-NAME", "db")
