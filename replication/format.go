@@ -10,7 +10,7 @@ import (
 	"github.com/cairndb/cairn/engine"
 )
 
-// oldestMaxFormat is the newest data format of release 1.0.0-rc.1. Earlier releases have a lower one.
+// oldestMaxFormat is the newest data format of release 1.0.0-rc.1. Earlier ones have a lower one.
 const oldestMaxFormat = 4
 
 // checkRelease returns an error that names the replica if its release is not supported.

@@ -251,8 +251,9 @@ func New(o Options) *Node {
 	return n
 }
 
-// ShareSettings starts to synchronize the cluster-wide directives. Call it before clients are served,
-// and once all watchers of the configuration are registered. It does nothing on a standalone node.
+// ShareSettings starts to synchronize the cluster-wide directives. Call it before clients are
+// served, and once all watchers of the configuration are registered. It does nothing on a
+// standalone node.
 func (n *Node) ShareSettings() {
 	if n.Cluster == nil {
 		return

@@ -284,7 +284,7 @@ func (m *Manager) repeatBatches(step func() (done bool, err error)) error {
 	}
 }
 
-// isBusy reports whether an error, which another node may have sent as text, ends by itself.
+// isBusy reports whether an error, which another node may have sent as text, is temporary.
 func isBusy(err error) bool {
 	return slices.ContainsFunc([]error{errKeysBusy, errPaused, errRevoked, errNotPrimary, errNotOwner}, func(busy error) bool {
 		return strings.HasSuffix(err.Error(), busy.Error())

@@ -81,8 +81,8 @@ func appendWithoutValues(dst [][]byte, r *route, args [][]byte) [][]byte {
 	return dst
 }
 
-// unlessUnknown drops the error of a node that lacks a subcommand of CAIRN.PROXY, as during a rolling
-// upgrade from 1.0.0-rc.1.
+// unlessUnknown drops the error of a node that lacks a subcommand of CAIRN.PROXY, as during a
+// rolling upgrade from 1.0.0-rc.1.
 func unlessUnknown(err error) error {
 	if isReplyError(err) && strings.HasPrefix(err.Error(), "ERR unknown subcommand") {
 		return nil
