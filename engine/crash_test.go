@@ -210,8 +210,8 @@ func TestCrash(t *testing.T) {
 			t.Parallel()
 			clock := newFakeClock()
 			ct := &crashTest{
-				modelTest: modelTest{t: t, rng: rand.New(rand.NewPCG(seed, 1)), clock: clock, names: 60},
-				policy:    policy,
+				t: t, rng: rand.New(rand.NewPCG(seed, 1)), clock: clock, names: 60,
+				policy: policy,
 			}
 			ct.o = testOptions(nil)
 			ct.o.Now = clock.now

@@ -3,6 +3,7 @@ package engine
 import (
 	"bytes"
 	"errors"
+	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -106,7 +107,7 @@ func (c *keyCursor) readRecords(a *activeLimit, visit visitFunc) (stopped bool, 
 		if _, decodeErr := c.header.Decode(rec); decodeErr != nil || a.policy.Volatile && c.header.ExpireAt == 0 {
 			return true
 		}
-		v := victim{Key: Key{Slot: slot, DB: p.DB, Name: p.Name}, hash: writeset.Hash(key), stored: rec, round: round}
+		v := victim{Slot: slot, DB: p.DB, Name: p.Name, hash: writeset.Hash(key), stored: rec, round: round}
 		if stopped = !visit(v, &c.header); stopped {
 			c.stopAfter(key)
 		}
@@ -149,7 +150,7 @@ func (c *keyCursor) readStored(saves uint64, fn func(key, rec []byte) bool) (err
 			return nil
 		}
 		if len(c.last) > 0 {
-			from = append(c.last[:len(c.last):len(c.last)], 0)
+			from = append(slices.Clip(c.last), 0)
 		}
 	}
 	if c.iter == nil || c.saves != saves {

@@ -106,7 +106,7 @@ type expiryIter struct {
 
 // open prepares an iteration from the given index key, or from the start if it is nil.
 func (w *expiryIter) open(t *Txn, slot uint16, from []byte) error {
-	w.subIter = subIter{Iter: subtree.Iter{ValueID: subtree.ExpiryIndex(slot)}, busy: true}
+	w.subIter = subIter{ValueID: subtree.ExpiryIndex(slot), busy: true}
 	if len(from) > subtree.IndexPrefixLen {
 		w.From = from[subtree.IndexPrefixLen:]
 	}

@@ -56,7 +56,7 @@ func (t *Txn) HasDiskSpace(bytes uint64) bool {
 
 // beginValue records that a value is about to be written under a new id.
 func (t *Txn) beginValue(slot uint16, id uint64) {
-	t.pending = pendingValue{ValueID: subtree.ValueID{Slot: slot, ID: id}, from: t.set.Len()}
+	t.pending = pendingValue{Slot: slot, ID: id, from: t.set.Len()}
 }
 
 // noteSubWrite accounts for a write of n bytes under an id, and commits the current part if it is

@@ -130,7 +130,7 @@ func (b *reclaimBatch) listDeadIDs(slot uint16) (ids []deadID, _ error) {
 				return nil, storeerr.Wrap(err)
 			}
 			count, _ := binary.Uvarint(v) // approximate, or 0 if it is unknown
-			ids = append(ids, deadID{ValueID: subtree.ValueID{Slot: slot, ID: p.ID}, byRange: count > few})
+			ids = append(ids, deadID{Slot: slot, ID: p.ID, byRange: count > few})
 		}
 	}
 	return ids, storeerr.Wrap(it.Error())

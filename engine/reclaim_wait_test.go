@@ -50,7 +50,7 @@ func TestReclaimerLocksFewSlotsOnSlowDisk(t *testing.T) {
 	for _, prefix := range []string{"{a}", "{b}", "{c}"} {
 		replaceCollections(t, s, prefix, 1)
 		replaceCollections(t, s, prefix, 1)
-		b.ids = append(b.ids, deadID{ValueID: subtree.ValueID{Slot: key(prefix).Slot, ID: 1}, byRange: true})
+		b.ids = append(b.ids, deadID{Slot: key(prefix).Slot, ID: 1, byRange: true})
 	}
 	noError(t, s.Flush(t.Context()))
 	slow.Store(true)

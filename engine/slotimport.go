@@ -206,8 +206,8 @@ func (s *Store) importBatch(d *slotbatch.Decoded) (end Offset, again bool, err e
 	if err := s.raiseFormat(d.Format); err != nil {
 		return 0, false, err
 	}
-	r := logrecord.Record{Ops: d.Repr[logrecord.BatchHeader:], Count: d.Count, Repr: d.Repr}
-	r.Slots = d.Slots
+	r := logrecord.Record{Ops: d.Repr[logrecord.BatchHeader:], Count: d.Count, Repr: d.Repr,
+		Slots: d.Slots}
 	end, err = s.applier.commitRecord(&r)
 	return end, false, err
 }

@@ -75,7 +75,7 @@ func (t *Txn) openSubIter(v subtree.ValueID, r SubRange, reverse bool) (w *subIt
 		w.CloneWrites()
 		w = &subIter{}
 	}
-	*w = subIter{Iter: subtree.Iter{ValueID: v, From: r.From, To: r.To, Reverse: reverse}, busy: true, entire: r.Entire}
+	*w = subIter{ValueID: v, From: r.From, To: r.To, Reverse: reverse, busy: true, entire: r.Entire}
 	if !t.detached {
 		w.addOwn(t)
 	}
@@ -239,7 +239,7 @@ func (t *Txn) load(v subtree.ValueID, maxSubs int) {
 	if cache.TrimTrees(); trees.OverBudget() {
 		return
 	}
-	w := &subIter{Iter: subtree.Iter{ValueID: v}, busy: true}
+	w := &subIter{ValueID: v, busy: true}
 	l := t.layersOf(v)
 	if w.AddLayers(l); l.Complete() || w.addStore(t, l) != nil {
 		return

@@ -23,7 +23,7 @@ func acking(t *testing.T, primary *node, name string) (conn net.Conn, ended chan
 	t.Cleanup(func() { _ = conn.Close() })
 	log := primary.m.Store().Log()
 	end, link := log.Tail()
-	h := hello{nodeID: name, maxFormat: oldestMaxFormat, position: position{end: end, link: link, terms: log.Terms()}}
+	h := hello{nodeID: name, maxFormat: oldestMaxFormat, end: end, link: link, terms: log.Terms()}
 	var args [][]byte
 	for _, a := range h.args()[1:] {
 		args = append(args, []byte(a))

@@ -155,17 +155,17 @@ func TestDecide(t *testing.T) {
 		h    hello
 		want decision
 	}{
-		{"behind", hello{position: position{end: 250, link: link, terms: own.terms}}, decision{mode: modePartial, offset: 250}},
-		{"even", hello{position: position{end: 300, link: link, terms: own.terms}}, decision{mode: modePartial, offset: 300}},
-		{"lagging in the previous term", hello{position: position{end: 100, link: link, terms: own.terms[:1]}}, decision{mode: modePartial, offset: 100}},
-		{"continued in the old term", hello{position: position{end: 250, link: link, terms: own.terms[:1]}}, decision{mode: modeRewind, offset: 200}},
-		{"has its own term", hello{position: position{end: 250, link: link, terms: []wal.Term{own.terms[0], {ID: c, Start: 150}}}}, decision{mode: modeRewind, offset: 150}},
-		{"ahead", hello{position: position{end: 400, link: link, terms: own.terms}}, decision{mode: modeRewind, offset: 300}},
-		{"too far behind", hello{position: position{end: 40, link: link, terms: own.terms[:1]}}, decision{mode: modeFull}},
+		{"behind", hello{end: 250, link: link, terms: own.terms}, decision{mode: modePartial, offset: 250}},
+		{"even", hello{end: 300, link: link, terms: own.terms}, decision{mode: modePartial, offset: 300}},
+		{"lagging in the previous term", hello{end: 100, link: link, terms: own.terms[:1]}, decision{mode: modePartial, offset: 100}},
+		{"continued in the old term", hello{end: 250, link: link, terms: own.terms[:1]}, decision{mode: modeRewind, offset: 200}},
+		{"has its own term", hello{end: 250, link: link, terms: []wal.Term{own.terms[0], {ID: c, Start: 150}}}, decision{mode: modeRewind, offset: 150}},
+		{"ahead", hello{end: 400, link: link, terms: own.terms}, decision{mode: modeRewind, offset: 300}},
+		{"too far behind", hello{end: 40, link: link, terms: own.terms[:1]}, decision{mode: modeFull}},
 		{"empty", hello{}, decision{mode: modeFull}},
-		{"different history", hello{position: position{end: 250, terms: []wal.Term{{ID: c, Start: 0}}}}, decision{mode: modeFull}},
-		{"different last record", hello{position: position{end: 250, link: 1, terms: own.terms}}, decision{mode: modeFull}},
-		{"requests a full sync", hello{full: true, position: position{end: 250, link: link, terms: own.terms}}, decision{mode: modeFull}},
+		{"different history", hello{end: 250, terms: []wal.Term{{ID: c, Start: 0}}}, decision{mode: modeFull}},
+		{"different last record", hello{end: 250, link: 1, terms: own.terms}, decision{mode: modeFull}},
+		{"requests a full sync", hello{full: true, end: 250, link: link, terms: own.terms}, decision{mode: modeFull}},
 	} {
 		got := decide(own, &cs.h, func(engine.Offset) (uint32, error) { return link, nil })
 		if got.mode != cs.want.mode || got.offset != cs.want.offset {
@@ -173,7 +173,7 @@ func TestDecide(t *testing.T) {
 		}
 	}
 	fromZero := position{end: 300, terms: own.terms}
-	h := hello{position: position{end: 90, terms: []wal.Term{{ID: c, Start: 0}}}}
+	h := hello{end: 90, terms: []wal.Term{{ID: c, Start: 0}}}
 	if d := decide(fromZero, &h, nil); d.mode != modeRewind || d.offset != 0 {
 		t.Errorf("log that starts at offset 0: got %+v, want a rewind to 0", d)
 	}

@@ -83,7 +83,7 @@ func (l *loop) openConn(ln *listener, fd int, sa unix.Sockaddr) {
 
 // newConn returns a new connection owned by l.
 func (l *loop) newConn(fd int) *conn {
-	c := &conn{epollConn: epollConn{fd: fd}}
+	c := &conn{fd: fd}
 	c.FD = fd
 	c.driver, c.Conn = l.driver, c
 	c.loop.Store(l)

@@ -95,7 +95,7 @@ func (d *netDriver) accept(l net.Listener) {
 }
 
 func (d *netDriver) openConn(nc net.Conn) {
-	c := &conn{nc: nc, driver: d, netMail: netMail{arrived: make(chan struct{}, 1)}, interrupted: make(chan struct{}, 1)}
+	c := &conn{nc: nc, driver: d, arrived: make(chan struct{}, 1), interrupted: make(chan struct{}, 1)}
 	c.FD, c.Conn = -1, c
 	c.arrival.mayOvertake = true // this driver does not track the other connections' input
 	c.Kill = func() {

@@ -73,7 +73,7 @@ func (g *Group) vote(p proposal) (vote, error) {
 		return vote{}, ErrClosed
 	}
 	if chosen, ok := g.chosen(); ok {
-		return vote{acceptor: acceptor{accepted: chosen}}, nil
+		return vote{accepted: chosen}, nil
 	}
 	if err := g.promise(p); err != nil {
 		return vote{}, err

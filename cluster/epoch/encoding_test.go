@@ -49,11 +49,11 @@ func TestEncodings(t *testing.T) {
 		{ID: NewRequestID(), Op: OpOpen},
 		{
 			ID: NewRequestID(), Op: OpSlots, Seen: 1 << 63, Shard: sid(1), Expect: 9, Released: true,
-			Slots: []SlotsAt{{Range: slotmap.Range{First: 3, Last: 900}, Epoch: 4}, {Range: slotmap.Range{First: 16383, Last: 16383}}},
+			Slots: []SlotsAt{{First: 3, Last: 900, Epoch: 4}, {First: 16383, Last: 16383}},
 		},
 		{ID: NewRequestID(), Op: OpInSync, Shard: sid(1), Strict: true, InSync: []slotmap.NodeID{nid(1), nid(2)}, Revision: 5},
 		{ID: NewRequestID(), Op: OpAdopt, Table: bare, Cluster: nid(4)},
-		{ID: NewRequestID(), Op: OpDropped, Shard: sid(1), Node: nid(1), Expect: 1 << 40, Slots: []SlotsAt{{Range: slotmap.Range{First: 51, Last: 53}, Epoch: 9}}},
+		{ID: NewRequestID(), Op: OpDropped, Shard: sid(1), Node: nid(1), Expect: 1 << 40, Slots: []SlotsAt{{First: 51, Last: 53, Epoch: 9}}},
 	} {
 		got, err := decodeRequest(appendRequest(nil, &r))
 		if err != nil || !reflect.DeepEqual(*got, r) {
@@ -68,7 +68,7 @@ func TestEncodings(t *testing.T) {
 }
 
 func FuzzRequest(f *testing.F) {
-	f.Add(appendRequest(nil, &Request{Op: OpSlots, Shard: sid(1), Slots: []SlotsAt{{Range: slotmap.Range{First: 1, Last: 2}, Epoch: 3}}}))
+	f.Add(appendRequest(nil, &Request{Op: OpSlots, Shard: sid(1), Slots: []SlotsAt{{First: 1, Last: 2, Epoch: 3}}}))
 	f.Add(appendRequest(nil, &Request{Op: OpAdopt, Table: sampleTable(f)}))
 	f.Add(appendRequest(nil, &Request{Op: OpPrimary, Shard: sid(0), Node: nid(2), Expect: 7, InSync: []slotmap.NodeID{nid(1)}}))
 	start := sampleTable(f)

@@ -193,7 +193,7 @@ func (t *Table) Expect(set *slotmap.Set) []SlotsAt {
 				out[n-1].Last = uint16(s)
 				continue
 			}
-			out = append(out, SlotsAt{Range: slotmap.Range{First: uint16(s), Last: uint16(s)}, Epoch: e})
+			out = append(out, SlotsAt{First: uint16(s), Last: uint16(s), Epoch: e})
 		}
 	}
 	return out

@@ -183,7 +183,6 @@ func (r *exportRun) event(err error) event {
 		}
 		return evUnknown
 	}
-	var f fatal
 	switch {
 	case err != nil && (r.x.current == actConclude || r.x.current == actDrop):
 		return evLost
@@ -202,7 +201,7 @@ func (r *exportRun) event(err error) event {
 		err = r.hold.Err()
 	}
 	r.cause = err
-	if errors.As(err, &f) {
+	if _, ok := errors.AsType[fatal](err); ok {
 		return evFatal
 	}
 	return evLost

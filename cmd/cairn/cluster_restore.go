@@ -66,10 +66,8 @@ func (c *clusterRestoreCmd) Run(out *output, access *accessFlags) error {
 	ctx, stop := interruptible()
 	defer stop()
 	member := &restore.Member{
-		Request: restore.Request{
-			URL: c.URL, At: c.At, Branch: strings.Join(c.Branch, ","), TTL: backup.TTL(c.TTL),
-			Command: shell.Command(os.Args), Stdout: out.stdout, Stderr: out.stderr,
-		},
+		URL: c.URL, At: c.At, Branch: strings.Join(c.Branch, ","), TTL: backup.TTL(c.TTL),
+		Command: shell.Command(os.Args), Stdout: out.stdout, Stderr: out.stderr,
 		Identities: c.Identity, Dir: c.Dir, ConfigFile: c.ConfigFile,
 		Nodes: addrs, Index: index, Shards: c.Shards, Client: client, Wait: c.Wait,
 	}

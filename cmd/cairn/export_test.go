@@ -28,7 +28,7 @@ func TestExportFormat(t *testing.T) {
 		{exportCmd{Output: "a.jsonl", tableFlags: table}, "not JSON Lines"},
 		{exportCmd{Format: "xml"}, "expected jsonl, csv or parquet"},
 		{exportCmd{Format: "parquet"}, "is binary"},
-		{exportCmd{Output: "a.csv", tableFlags: tableFlags{Verbatim: true}}, "require --table"},
+		{exportCmd{Output: "a.csv", Verbatim: true}, "require --table"},
 	} {
 		var stderr strings.Builder
 		format, formatErr := test.format(&output{stderr: &stderr})

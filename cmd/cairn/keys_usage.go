@@ -132,7 +132,7 @@ func (c *keysUsageCmd) measure(ctx context.Context, out *output, client *keytool
 		set = nil
 	}
 	return client.Usage(ctx, keytool.UsageOptions{
-		Selection: keytool.Selection{DB: db, Match: c.Match, Rate: c.Rate, Progress: set},
-		Prefix:    c.Prefix, Separator: c.Separator, Depth: c.Depth, Top: c.Top, Exact: c.Exact,
+		DB: db, Match: c.Match, Rate: c.Rate, Progress: set,
+		Prefix: c.Prefix, Separator: c.Separator, Depth: c.Depth, Top: c.Top, Exact: c.Exact,
 	})
 }

@@ -111,8 +111,7 @@ func run(args []string, out *output) int {
 	if !errors.Is(err, errReported) {
 		fmt.Fprintf(out.stderr, "cairn: %v\n", err)
 	}
-	var e exitError
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[exitError](err); ok {
 		return e.code
 	}
 	return exitFailure

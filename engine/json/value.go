@@ -247,7 +247,7 @@ type Cursor struct {
 // Cursor returns a cursor that is positioned before the child from, which must not be negative. A
 // value that is not an array or object has no children.
 func (v Value) Cursor(from int) Cursor {
-	return Cursor{parent: v, Step: Step{Index: from - 1}, Value: Value{pager: v.pager}}
+	return Cursor{parent: v, Index: from - 1, Value: Value{pager: v.pager}}
 }
 
 // Next advances to the next child, and reports whether there is one.

@@ -96,8 +96,7 @@ func (s *script) open(d *datadriven.TestData) string {
 }
 
 func explain(err error) string {
-	var corruption *CorruptionError
-	if errors.As(err, &corruption) {
+	if corruption, ok := errors.AsType[*CorruptionError](err); ok {
 		return fmt.Sprintf("%s\nfile %s, offset %d, byte %d, synced %d\n", err, corruption.File, corruption.Offset, corruption.Pos, corruption.Synced)
 	}
 	return err.Error() + "\n"

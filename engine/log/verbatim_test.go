@@ -94,7 +94,7 @@ func TestVerbatimCopy(t *testing.T) {
 		}
 	}
 	defer dst.Close()
-	wrong := Verbatim{Record: Record{Start: dst.End()}, link: link, raw: make([]byte, recordHeaderSize)}
+	wrong := Verbatim{Start: dst.End(), link: link, raw: make([]byte, recordHeaderSize)}
 	if _, err := dst.AppendVerbatim(&wrong); !errors.Is(err, ErrNotRecord) {
 		t.Errorf("record from another history: got %v, want ErrNotRecord", err)
 	}

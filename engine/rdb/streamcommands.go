@@ -173,7 +173,7 @@ func (f *File) emitStream(long *longValue, c *emitter) error {
 	_ = os.Remove(spool.Name())
 	var tail streamTail
 	var sizes []int
-	first := streamReader{reader: reader{maxLen: int64(f.limit)}, kind: long.kind, visit: tail.visitor(c.key)}
+	first := streamReader{maxLen: int64(f.limit), kind: long.kind, visit: tail.visitor(c.key)}
 	err = f.eachPart(long, func(part []byte) error {
 		sizes = append(sizes, len(part))
 		if _, err := spool.Write(part); err != nil {

@@ -141,7 +141,7 @@ func changeHash(t *engine.Txn, k engine.Key, args []string) error {
 
 func request(text string) *Request {
 	return &Request{
-		Query: Query{Index: "i", Text: text, Options: query.Options{Dialect: 2, Slop: -1}},
+		Index: "i", Text: text, Options: query.Options{Dialect: 2, Slop: -1},
 		Limit: 10, Load: &source.Selection{All: true},
 	}
 }

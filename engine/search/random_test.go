@@ -68,7 +68,7 @@ func (c *comparison) writeSome(txn *engine.Txn, n int) {
 
 func requestOf(s *searchtest.Search) *Request {
 	r := &Request{
-		Query:  Query{Index: s.Index, Text: s.Text, Options: s.Options, Scorer: s.Scorer},
+		Index: s.Index, Text: s.Text, Options: s.Options, Scorer: s.Scorer,
 		SortBy: s.SortBy, Descending: s.Descending, Offset: s.Offset, Limit: s.Limit, WithScores: s.WithScores,
 	}
 	for _, key := range s.InKeys {

@@ -101,7 +101,7 @@ func (l *List) Open(t *engine.Txn, k engine.Key) (err error) {
 	l.found, err = readInto(t, k, keys.TypeList, &l.rec)
 	switch {
 	case !l.found:
-		l.rec = engine.Record{Header: keys.Header{Type: keys.TypeList}}
+		l.rec = engine.Record{Type: keys.TypeList}
 		return err
 	case l.spread():
 		err = l.decode(l.rec.Value, l.rec.Count)

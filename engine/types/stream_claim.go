@@ -34,7 +34,7 @@ func (g *Group) ClaimIdle(c *Consumer, opts *ClaimIdleOptions, fn func(p Pending
 		g.cacheAges(ages)
 	}
 	defer g.cacheAges(ages) // the search may change its size
-	claim := idleClaim{idleSearch: idleSearch{now: g.s.txn.Now(), minIdle: opts.MinIdle, first: g.s.first}, g: g, c: c, count: opts.Count, fn: fn}
+	claim := idleClaim{now: g.s.txn.Now(), minIdle: opts.MinIdle, first: g.s.first, g: g, c: c, count: opts.Count, fn: fn}
 	for {
 		claim.limit = claim.next()
 		if err := claim.run(g, ages); err != nil {

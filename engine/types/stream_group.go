@@ -309,7 +309,7 @@ func (s *Stream) CreateGroup(name []byte, last StreamID, read int64) (*Group, er
 	if g != nil {
 		return nil, ErrGroupExists
 	}
-	g = &Group{Name: name, s: s, groupState: groupState{LastID: last, Read: read, id: s.nextGroup, nextConsumer: 1, stored: absent}}
+	g = &Group{Name: name, s: s, LastID: last, Read: read, id: s.nextGroup, nextConsumer: 1, stored: absent}
 	s.nextGroup++
 	s.groups++
 	g.markDirty()

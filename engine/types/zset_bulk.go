@@ -114,7 +114,7 @@ func (z *ZSet) merge(elements []Scored, flags ZAddFlags, done *ZAddAllResult) (a
 		for there && err == nil && bytes.Compare(old.sub, sub) < 0 {
 			keep()
 		}
-		e := rescored{Scored: Scored{Member: first}}
+		e := rescored{Member: first}
 		if there && bytes.Equal(old.sub, sub) {
 			e.Score, e.before, e.existed = old.score, old.score, true
 			there, err = old.next()

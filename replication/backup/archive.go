@@ -379,7 +379,7 @@ func (a *archiver) putHead(ctx context.Context, role *Role, terms repo.Terms, wa
 		wall = a.wall
 	}
 	head := repo.Head{
-		Line: a.line, Node: role.Node, Position: repo.Position{Terms: terms, Offset: a.at},
+		Line: a.line, Node: role.Node, Terms: terms, Offset: a.at,
 		Wall: wall, Slots: role.Slots, Holes: a.holes, Keep: int64(a.m.o.Settings().Keep / time.Second), Origin: a.m.origin,
 		Verifies: true,
 	}

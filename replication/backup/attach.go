@@ -142,7 +142,7 @@ func (a *archiver) find(ctx context.Context, line string, terms repo.Terms, end 
 			a.head.resume(last)
 			head, err := repo.GetHead(ctx, a.m.b, last)
 			if errors.Is(err, repo.ErrCorrupt) { // recover the offset from the pieces
-				head, err = &repo.Head{Position: repo.Position{Terms: terms[:i+1], Offset: terms[i].Start}}, nil
+				head, err = &repo.Head{Terms: terms[:i+1], Offset: terms[i].Start}, nil
 			}
 			if err != nil {
 				return nil, 0, err

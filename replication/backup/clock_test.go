@@ -123,7 +123,7 @@ func TestMarksAfterClockStepsBack(t *testing.T) {
 	t.Parallel()
 	marks := []repo.Mark{{Offset: 100, Wall: 10_000}, {Offset: 200, Wall: 30_000}, {Offset: 300, Wall: 24_000}, {Offset: 400, Wall: 40_000}}
 	limit := repo.Limit{Offset: 400, Wall: 25_000}
-	_, err := new(Fetcher).part(ended(1000), &repo.Unpacked{Index: repo.Index{Marks: marks}}, &limit)
+	_, err := new(Fetcher).part(ended(1000), &repo.Unpacked{Marks: marks}, &limit)
 	if err != nil || limit.MinOffset != 100 || limit.Offset != 200 {
 		t.Errorf("%+v, %v", limit, err)
 	}

@@ -30,7 +30,7 @@ func TestHeadVersionsAreBounded(t *testing.T) {
 	b := buckettest.New(memory())
 	attempts := limitVersions(b, limit)
 	var w headWriter
-	h := repo.Head{Line: newID(), Position: repo.Position{Terms: repo.Terms{{ID: newID()}}}}
+	h := repo.Head{Line: newID(), Terms: repo.Terms{{ID: newID()}}}
 	for h.Keep = range 3 * maxHeadWrites {
 		if _, err := w.put(t.Context(), b, h); err != nil {
 			t.Fatal(err)
@@ -102,7 +102,7 @@ func TestFirstHeadGetsAHoleAfterAnOutage(t *testing.T) {
 	t.Parallel()
 	b := buckettest.New(memory())
 	w := headWriter{ref: repo.HeadRef{Sequence: 1}}
-	h := repo.Head{Line: newID(), Position: repo.Position{Terms: repo.Terms{{ID: newID()}}}, Holes: []repo.Hole{{To: 1}}}
+	h := repo.Head{Line: newID(), Terms: repo.Terms{{ID: newID()}}, Holes: []repo.Hole{{To: 1}}}
 	for _, err := range []error{errUnreachable, nil} {
 		b.FailAll(err)
 		w.updateFirst(t.Context(), b, h, false)

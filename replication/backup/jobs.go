@@ -154,7 +154,7 @@ func (m *Manager) runJob(begin context.Context, j *Job) error {
 	cut := &repo.Cut{
 		Title: j.Name, Wall: m.now() + state.skew, Exact: true, Bytes: run.Total.Load(),
 		Lines: []repo.CutLine{{
-			Line: role.Line, Position: repo.Position{Terms: store.Log().Terms(), Offset: end}, Slots: role.Slots, Open: role.Open,
+			Line: role.Line, Terms: store.Log().Terms(), Offset: end, Slots: role.Slots, Open: role.Open,
 		}},
 	}
 	j.mu.Lock()

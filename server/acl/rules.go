@@ -302,9 +302,9 @@ func (s *selector) firstArg(on bool, name string, table Table) error {
 }
 
 func cutLast(name string) (before, after string, found bool) {
-	i := strings.LastIndexByte(name, '|')
-	if i < 0 {
+	before, after, ok := strings.CutLast(name, "|")
+	if !ok {
 		return name, "", false
 	}
-	return name[:i], name[i+1:], true
+	return before, after, true
 }

@@ -23,14 +23,14 @@ func TestLongRequests(t *testing.T) {
 		"ZRANGEBYSCORE k 0 inf", "ZRANGEBYSCORE k 0 inf LIMIT 0 -1", "ZREMRANGEBYRANK k 0 -1", "ZPOPMIN k 100000", "SPOP k 100000", "SSCAN k 0 COUNT 100000",
 		"SMEMBERS k", "HGETALL k", "XRANGE k - +", "SUNIONSTORE d k", "COPY k d", "RENAME k d", "SORT k",
 	}
-	collection := engine.Record{Header: keys.Header{ID: 1, Count: million, Bytes: 30 * million}}
+	collection := engine.Record{ID: 1, Count: million, Bytes: 30 * million}
 	checkLong(t, collection, short, false)
 	checkLong(t, collection, long, true)
 
-	listpack := engine.Record{Header: keys.Header{Type: keys.TypeHash, Encoding: keys.EncodingSpread, ID: 1, Count: million, Bytes: 30 * million}, Value: []byte{0}}
+	listpack := engine.Record{Type: keys.TypeHash, Encoding: keys.EncodingSpread, ID: 1, Count: million, Bytes: 30 * million, Value: []byte{0}}
 	checkLong(t, listpack, []string{"HSCAN k 0"}, true)
 
-	str := engine.Record{Header: keys.Header{ID: 1, Type: keys.TypeString, Count: 30 * million}}
+	str := engine.Record{ID: 1, Type: keys.TypeString, Count: 30 * million}
 	checkLong(t, str, []string{"GETRANGE k 0 9", "SETRANGE k 5 x", "SETBIT k 9 1", "GETBIT k 9", "BITCOUNT k 0 9", "APPEND k x", "STRLEN k", "EXPIRE k 5"}, false)
 	checkLong(t, str, []string{"GET k", "GETRANGE k 0 -1", "BITCOUNT k", "GETDEL k", "BITOP NOT d k"}, true)
 }

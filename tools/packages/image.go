@@ -40,7 +40,7 @@ func (r *release) image(programs []built) ([]string, error) {
 			return nil, err
 		}
 		index = mutate.AppendManifests(index, mutate.IndexAddendum{
-			Add: image, Descriptor: v1.Descriptor{Platform: &v1.Platform{OS: b.os, Architecture: b.arch}}})
+			Add: image, Platform: &v1.Platform{OS: b.os, Architecture: b.arch}})
 		images = append(images, image)
 	}
 	if len(images) == 0 {

@@ -32,7 +32,7 @@ type node struct {
 
 // findServers returns the build under test, followed by its rivals.
 func findServers(o harness.Options, binary string) ([]server, error) {
-	servers := []server{{Rival: harness.Rival{Name: "Cairn", Program: binary, IsCairn: true}, profiled: o.Profiles != ""}}
+	servers := []server{{Name: "Cairn", Program: binary, IsCairn: true, profiled: o.Profiles != ""}}
 	if o.Against == "none" {
 		return servers, nil
 	}

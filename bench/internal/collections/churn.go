@@ -180,7 +180,7 @@ type churnTarget struct {
 
 func newChurnTarget(n *testnode.Node, size int) (*churnTarget, error) {
 	conn, err := n.Dial()
-	return &churnTarget{churnState: churnState{size: size, rng: rand.New(rand.NewPCG(1, 1))}, conn: conn}, err
+	return &churnTarget{size: size, rng: rand.New(rand.NewPCG(1, 1)), conn: conn}, err
 }
 
 // time runs the step's commands sequentially and returns the total time.

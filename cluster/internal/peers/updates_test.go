@@ -14,7 +14,7 @@ func TestUpdateQueue(t *testing.T) {
 	t.Parallel()
 	q := newUpdateQueue()
 	add := func(id slotmap.NodeID, version uint64) {
-		q.add(topology.RelayedRecord{Record: topology.Record{ID: id, Version: version}, By: fixture.ID("c")})
+		q.add(topology.RelayedRecord{ID: id, Version: version, By: fixture.ID("c")})
 	}
 	for _, version := range []uint64{2, 3, 1} {
 		add(fixture.ID("b"), version)

@@ -74,7 +74,7 @@ func parseStep(t *testing.T, d *datadriven.TestData, in *inSyncInputs) {
 	d.MaybeScanArgs(t, "end", &in.end)
 	in.leased, in.demanded, in.replicas = !d.HasArg("unleased"), d.HasArg("wait"), make(map[slotmap.NodeID]replica)
 	for _, name := range []string{"a", "b", "c"} {
-		r := replica{Progress: replication.Progress{Lacks: true, Lag: time.Hour}}
+		r := replica{Lacks: true, Lag: time.Hour}
 		if arg, ok := d.Arg(name); ok {
 			has := func(state string) bool { return slices.Contains(arg.Vals, state) }
 			r = replica{barred: has("barred"), stopping: has("stopping"), lacksMarks: has("nomarks")}
@@ -98,7 +98,7 @@ func TestSlowReplicaDoesNotFlap(t *testing.T) {
 	// removals runs for a minute, and returns how often the replica has left the set.
 	removals := func(lag time.Duration) (n int) {
 		for end := in.now + time.Minute; in.now < end; in.now += inSyncInterval {
-			r := replica{Progress: replication.Progress{Linked: true}}
+			r := replica{Linked: true}
 			if shard.Eligible(a) {
 				r.Lacks, r.Lag = true, lag
 			}

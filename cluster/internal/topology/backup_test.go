@@ -59,7 +59,7 @@ func TestSnapshotNode(t *testing.T) {
 	}
 	tab := New(Record{ID: b, Offset: 5 << 30}, Settings{}, 0)
 	for _, id := range []slotmap.NodeID{a, c} {
-		tab.peers[id] = &peer{Record: Record{ID: id, Offset: 5<<30 - 1000}}
+		tab.peers[id] = &peer{ID: id, Offset: 5<<30 - 1000}
 	}
 	expect := func(want slotmap.NodeID) {
 		t.Helper()

@@ -19,8 +19,8 @@ func TestReadsWaitForTheFirstSync(t *testing.T) {
 	tab := New(Record{ID: self, Shard: node(10), BusPort: 1}, Settings{}, 0)
 	half := slotmap.Range{First: 0, Last: 8191}
 	rest := slotmap.Range{First: 8192, Last: slotmap.Slots - 1}
-	tab.peers[one] = &peer{Record: Record{ID: one, Shard: node(11), BusPort: 1, Epoch: 1}}
-	tab.peers[two] = &peer{Record: Record{ID: two, Shard: node(12), BusPort: 1, Epoch: 2}}
+	tab.peers[one] = &peer{ID: one, Shard: node(11), BusPort: 1, Epoch: 1}
+	tab.peers[two] = &peer{ID: two, Shard: node(12), BusPort: 1, Epoch: 2}
 	tab.logEpoch = 3 // the epoch of its own term as a primary
 	group := func(version uint64, replicas ...slotmap.NodeID) *epoch.Table {
 		founders := []epoch.Founder{

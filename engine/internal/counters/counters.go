@@ -172,7 +172,7 @@ func (c *Table) load(slot uint16, stored *keys.Counters) {
 	c.slots[slot].loggedID = stored.NextID
 	c.clear(slot)
 	for _, d := range stored.DBs {
-		e := dbCounts{db: d.DB, Counts: Counts{Keys: int64(d.Keys), Expires: int64(d.Expires), Bytes: int64(d.Bytes)}}
+		e := dbCounts{db: d.DB, Keys: int64(d.Keys), Expires: int64(d.Expires), Bytes: int64(d.Bytes)}
 		c.slots[slot].dbs = append(c.slots[slot].dbs, e)
 		c.dbs[d.DB].Keys += e.Keys
 		c.dbs[d.DB].Expires += e.Expires

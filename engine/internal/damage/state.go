@@ -45,7 +45,7 @@ func (t *Tracker) load() {
 	for _, d := range saved.Damage {
 		if f, live, _ := t.lookup(d.File); live {
 			slots := slices.DeleteFunc(d.Slots, func(r SlotRange) bool { return r.First > r.Last || r.Last >= keys.Slots })
-			t.damaged[f.name()] = &entry{finding: finding{file: f, slots: Merge(slots)}}
+			t.damaged[f.name()] = &entry{file: f, slots: Merge(slots)}
 		}
 	}
 	ctx, cancel := context.WithTimeout(t.ctx, loadTimeout)

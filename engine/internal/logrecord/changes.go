@@ -49,7 +49,7 @@ func EachChange(rec *wal.Record, fn func(Change) error) (err error) {
 	if rec.Kind == wal.KindTerm {
 		return nil
 	}
-	r := Record{Verbatim: wal.Verbatim{Record: *rec}}
+	r := Record{Record: *rec}
 	if _, r.Ops, err = Ops(rec); err != nil {
 		return err
 	}

@@ -36,7 +36,7 @@ func EachDelta(rec *wal.Record, fn func(key []byte, d delta.Delta)) (err error) 
 	if rec.Kind != wal.KindDeltas {
 		return nil
 	}
-	r := Record{Verbatim: wal.Verbatim{Record: *rec}}
+	r := Record{Record: *rec}
 	if _, r.Ops, err = Ops(rec); err != nil {
 		return err
 	}

@@ -1,6 +1,7 @@
 package lsm
 
 import (
+	"slices"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -56,7 +57,7 @@ func (d *DB) RunFlattener(stop <-chan struct{}) {
 		// CompactionError reports a failure, and the next request retries.
 		tables := sublevels[len(sublevels)-1].Iter()
 		first := tables.First().Smallest().UserKey
-		if d.Compact(ctx, first, append(first[:len(first):len(first)], 0), false) == nil {
+		if d.Compact(ctx, first, append(slices.Clip(first), 0), false) == nil {
 			pause = compactionPause
 		} else {
 			_ = wake.Sleep(ctx, pause)

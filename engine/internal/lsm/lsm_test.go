@@ -20,10 +20,8 @@ import (
 
 func testOptions(fs vfs.FS) Options {
 	return Options{
-		Tuning: Tuning{
-			CacheBytes: 1 << 20, MemTableBytes: 256 << 10, MemTables: 4, L0Sublevels: 8, Compactions: 1,
-			MaxOpenFiles: 100, Compression: "fastest", SeparateBytes: 64,
-		},
+		CacheBytes: 1 << 20, MemTableBytes: 256 << 10, MemTables: 4, L0Sublevels: 8, Compactions: 1,
+		MaxOpenFiles: 100, Compression: "fastest", SeparateBytes: 64,
 		FS:      fs,
 		Dir:     "store",
 		Logger:  slog.New(slog.DiscardHandler),

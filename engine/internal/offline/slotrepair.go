@@ -79,7 +79,7 @@ func markTouched(rec *wal.Record, touched *[keys.Slots]bool) error {
 	if rec.Kind == wal.KindTerm {
 		return nil
 	}
-	r := logrecord.Record{Verbatim: wal.Verbatim{Record: *rec}}
+	r := logrecord.Record{Record: *rec}
 	if err := r.Decode(); err != nil {
 		return err
 	}

@@ -209,7 +209,7 @@ func (t *Set) EndEdit(x *Trees) {
 
 // add creates the trees of an id. The publish lock must be held.
 func (t *Set) add(v ValueID, resident bool) *Trees {
-	x := &Trees{ValueID: v, Layers: Layers{resident: resident, live: &btree.Tree{}}, copied: !resident, bytes: idTreesBytes}
+	x := &Trees{ValueID: v, resident: resident, live: &btree.Tree{}, copied: !resident, bytes: idTreesBytes}
 	x.used.Store(true)
 	t.addMu.Lock()
 	t.lru.add(x)

@@ -24,7 +24,7 @@ func TestDirtiestExcludesEndOfDeletion(t *testing.T) {
 	}
 	logger := slog.New(slog.DiscardHandler)
 	db, err := lsm.Open(lsm.Options{
-		Tuning:  lsm.Tuning{MemTableBytes: 1 << 20, MemTables: 4, L0Sublevels: 8, Compactions: 1, Compression: "none", SeparateBytes: 1 << 20},
+		MemTableBytes: 1 << 20, MemTables: 4, L0Sublevels: 8, Compactions: 1, Compression: "none", SeparateBytes: 1 << 20,
 		FS:      vfs.NewMem(),
 		Dir:     "store",
 		Logger:  logger,

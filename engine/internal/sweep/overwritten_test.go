@@ -22,7 +22,7 @@ import (
 func TestOverwrittenValuesAreFreed(t *testing.T) {
 	t.Parallel()
 	db, err := lsm.Open(lsm.Options{
-		Tuning:  lsm.Tuning{MemTableBytes: 32 << 20, MemTables: 4, L0Sublevels: 8, Compactions: 1, Compression: "none", SeparateBytes: 1 << 20},
+		MemTableBytes: 32 << 20, MemTables: 4, L0Sublevels: 8, Compactions: 1, Compression: "none", SeparateBytes: 1 << 20,
 		FS:      vfs.NewMem(),
 		Dir:     "store",
 		Logger:  slog.New(slog.DiscardHandler),

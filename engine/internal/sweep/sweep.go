@@ -19,6 +19,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/cairndb/cairn/engine/internal/idle"
@@ -194,7 +195,7 @@ func (s *Sweeper) tableCount() (n int) {
 
 // compactTableAt compacts the tables that contain a key, and no others, level by level.
 func (s *Sweeper) compactTableAt(ctx context.Context, key []byte) error {
-	return storeerr.Wrap(s.db.Compact(ctx, key, append(key[:len(key):len(key)], 0), false))
+	return storeerr.Wrap(s.db.Compact(ctx, key, append(slices.Clip(key), 0), false))
 }
 
 // request reports whether the store has the capacity and disk space for a sweep that is due. It

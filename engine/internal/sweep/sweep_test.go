@@ -62,7 +62,7 @@ func TestShrinkMustBeLargeAndSettled(t *testing.T) {
 func TestRequestSuspendsPacing(t *testing.T) {
 	t.Parallel()
 	db, err := lsm.Open(lsm.Options{
-		Tuning:  lsm.Tuning{MemTableBytes: 256 << 10, MemTables: 4, L0Sublevels: 8, Compactions: 1, Compression: "none", SeparateBytes: 64},
+		MemTableBytes: 256 << 10, MemTables: 4, L0Sublevels: 8, Compactions: 1, Compression: "none", SeparateBytes: 64,
 		FS:      vfs.NewMem(),
 		Dir:     "store",
 		Logger:  slog.New(slog.DiscardHandler),

@@ -137,7 +137,7 @@ func (p *parser) afterDot() segment {
 		return p.brackets()
 	}
 	if p.countTerm(); p.accept("*") {
-		return segment{selector: selector{kind: byWildcard}}
+		return segment{kind: byWildcard}
 	}
 	start := p.pos
 	for p.inName(p.peek()) {
@@ -147,7 +147,7 @@ func (p *parser) afterDot() segment {
 	if len(name) == 0 || !utf8.Valid(name) {
 		p.failAt(start, "a member name, '*' or '['")
 	}
-	return segment{selector: selector{name: name}}
+	return segment{name: name}
 }
 
 // inName reports whether c can be part of an unquoted name. Operators end a name only in a filter.

@@ -143,7 +143,7 @@ func (p *Pipeline) Wanted() Wanted { return p.wanted }
 // shards that have the smallest values in the column distance.
 func (p *Pipeline) Nearest(k int, distance string) *Pipeline {
 	q := *p
-	cut := &sortStep{keys: []sortKey{{name: distance}}, window: window{count: k}, nearest: true}
+	cut := &sortStep{keys: []sortKey{{name: distance}}, count: k, nearest: true}
 	q.steps = append([]step{cut}, p.steps...)
 	return &q
 }

@@ -43,7 +43,7 @@ type spill struct {
 func (r *run) newSpill(o ordering, needed int) spill {
 	return spill{
 		env: r.env, ordering: o, needed: needed,
-		allowance: allowance{maxBytes: r.env.Memory, unreserved: r.unreserved, budget: r.env.Budget},
+		maxBytes: r.env.Memory, unreserved: r.unreserved, budget: r.env.Budget,
 	}
 }
 

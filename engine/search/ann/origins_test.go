@@ -38,7 +38,7 @@ func TestBoundsHoldAfterMoves(t *testing.T) {
 		}
 		for _, q := range [][]float32{next(), s.docs[0][0], gaussian(rng, c.Dim, scale), make([]float32, c.Dim)} {
 			x := newIndex(c, nil, s)
-			search := &search{Request: Request{Vector: q}, config: c, parts: x.parts, exact: true}
+			search := &search{Vector: q, config: c, parts: x.parts, exact: true}
 			search.prepareQueries()
 			err := s.source.visit(x.parts[0].Allowed, func() error { return nil }, func(r record) {
 				lo, hi := search.bounds(0, r)

@@ -252,7 +252,7 @@ func (m *Matches) Reevaluate(ctx context.Context, c *Candidate, d *schema.Docume
 func (m *Matches) matchDocument(d *schema.Document) *part {
 	mem := segment.NewMemory(m.c.Schema)
 	only := roaring.BitmapOf(mem.Add(d, 0))
-	p := &part{Part: segment.Part{Reader: mem.Snapshot(), Live: only}, seeker: &m.seeker, document: d}
+	p := &part{Reader: mem.Snapshot(), Live: only, seeker: &m.seeker, document: d}
 	m.match(p, m.root, only)
 	return p
 }

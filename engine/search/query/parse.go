@@ -68,7 +68,7 @@ func Parse(s *schema.Schema, query string, o Options) (*Query, error) {
 }
 
 func parse(s *schema.Schema, query string, o Options) (*Query, error) {
-	p := &parser{scanner: scanner{src: query}, schema: s, options: o, phonetic: s.HasPhonetic()}
+	p := &parser{src: query, schema: s, options: o, phonetic: s.HasPhonetic()}
 	p.segmented = s.MaySegment(query)
 	p.language = text.FindLanguage(cmp.Or(o.Language, s.Language))
 	switch {

@@ -39,7 +39,7 @@ func (e *entries) err() error {
 	return nil
 }
 
-func entriesOf(packed []byte) entries { return entries{numbers: numbers{rest: packed}} }
+func entriesOf(packed []byte) entries { return entries{rest: packed} }
 
 func appendEntry(dst []byte, gap uint64, value []byte) []byte {
 	return append(binary.AppendUvarint(binary.AppendUvarint(dst, gap), uint64(len(value))), value...)

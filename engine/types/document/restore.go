@@ -18,7 +18,7 @@ const restoreBytes = 128 << 10
 
 // restore sets the value of a new document to a JSON text. Numbers must be shorter than window.
 func (d *Document) restore(text io.Reader, window int) error {
-	r := restorer{d: d, splitter: splitter{in: text, window: window, buf: make([]byte, 2*window)}}
+	r := restorer{d: d, in: text, window: window, buf: make([]byte, 2*window)}
 	var v json.Value
 	if short := r.value(); short != nil {
 		v = r.parse(short, 0)

@@ -40,7 +40,7 @@ func (r Rule) WithCarry(encoded []byte) (_ Rule, ok bool) {
 		return r, true
 	}
 	f := chunk.Fields{Rest: encoded}
-	r.carry = &carry{through: f.Int(), Summary: chunk.Summary{NaNs: f.Int()}}
+	r.carry = &carry{through: f.Int(), NaNs: f.Int()}
 	r.carry.Decode(&f)
 	return r, f.Err == nil && len(f.Rest) == 0
 }

@@ -96,7 +96,7 @@ func TestOpenBucketSurvivesWithoutItsSamples(t *testing.T) {
 
 func TestEarlierReleaseInvalidatesCarry(t *testing.T) {
 	t.Parallel()
-	l := Links{Rules: []Rule{{Dest: []byte("d"), Aggregator: chunk.Sum, Grid: chunk.Grid{Duration: 100}, carry: &carry{through: 100}}}}
+	l := Links{Rules: []Rule{{Dest: []byte("d"), Aggregator: chunk.Sum, Duration: 100, carry: &carry{through: 100}}}}
 	head := bytes.TrimSuffix(l.encode(), chunk.AppendInt(nil, math.MaxInt64))
 	for since, valid := range map[int64]bool{
 		math.MaxInt64: true,  // after appends
@@ -148,7 +148,7 @@ func TestAggregatorsAreIndependent(t *testing.T) {
 			q := Query{
 				From: rng.Int64N(numbers.last()), Reverse: i&1 != 0, Empty: true, Latest: chunk.None, Limit: math.MaxInt64,
 				Aggregators: []chunk.Aggregator{[]chunk.Aggregator{chunk.TWA, chunk.Last}[i/2%2], chunk.CountAll},
-				Grid:        chunk.Grid{Duration: 5 + rng.Int64N(200)},
+				Duration:    5 + rng.Int64N(200),
 			}
 			q.To = q.From + rng.Int64N(numbers.last())
 			want := numbers.rows(&q)

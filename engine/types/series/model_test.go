@@ -236,7 +236,7 @@ func TestModel(t *testing.T) {
 			s := New(txn, k, o, sameSlot)
 			for j, a := range []chunk.Aggregator{chunk.TWA, chunk.Min + chunk.Aggregator(m.rng.IntN(int(chunk.VarS)))} {
 				if i%8 < 6 {
-					r := Rule{Dest: fmt.Appendf(nil, "%s:%d", k.Name, j), Aggregator: a, Grid: chunk.Grid{Duration: 50 + m.rng.Int64N(900), Align: m.rng.Int64N(99)}}
+					r := Rule{Dest: fmt.Appendf(nil, "%s:%d", k.Name, j), Aggregator: a, Duration: 50 + m.rng.Int64N(900), Align: m.rng.Int64N(99)}
 					must(t, s.CreateRule(New(txn, store.Key(string(r.Dest)), plain, sameSlot), a, r.Grid))
 					m.rules = append(m.rules, r)
 				}

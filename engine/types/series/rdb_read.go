@@ -94,7 +94,7 @@ func (l *loader) readHeader() error {
 func (l *loader) readRules() error {
 	size := 0
 	for n := l.Uint(); n > 0 && l.Err() == nil; n-- {
-		r := Rule{Dest: l.str(), Grid: chunk.Grid{Duration: l.Int()}}
+		r := Rule{Dest: l.str(), Duration: l.Int()}
 		if l.Version() >= rdbAlign {
 			r.Align = l.Int()
 		}

@@ -60,7 +60,7 @@ func (s *Series) walk(from, to int64, reverse bool, fn func(c *storedChunk) bool
 		more = fn(c)
 		return more
 	}
-	tail := &storedChunk{Chunk: chunk.Chunk{Run: s.tail}}
+	tail := &storedChunk{Run: s.tail}
 	switch {
 	case from >= s.tail.First.Time:
 		visit(tail)

@@ -114,7 +114,7 @@ func withRules(t testing.TB, store *engine.Store, o Options) (payload []byte, li
 	must(t, store.Update(func(txn *engine.Txn) error {
 		s, l := New(txn, k, o, nil), Links{}
 		for a := chunk.Min; a <= chunk.CountAll; a++ {
-			l.Rules = append(l.Rules, Rule{Dest: []byte(a.String()), Aggregator: a, Grid: chunk.Grid{Duration: 5000, Align: 7}})
+			l.Rules = append(l.Rules, Rule{Dest: []byte(a.String()), Aggregator: a, Duration: 5000, Align: 7})
 		}
 		must(t, cmp.Or(s.saveLinks(l), appendSamples(o, 60)(txn, k)))
 		rec, _, err := txn.Get(k)

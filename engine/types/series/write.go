@@ -105,7 +105,7 @@ func (b *builder) add(x Sample) bool {
 func (b *builder) flush() error {
 	if b.err == nil && b.open.Count > 0 {
 		b.err = b.s.putChunk(&b.open)
-		b.open = chunk.Chunk{Run: chunk.Run{Data: b.open.Data[:0]}}
+		b.open = chunk.Chunk{Data: b.open.Data[:0]}
 	}
 	return b.err
 }
@@ -174,7 +174,7 @@ func (s *Series) edit(c *storedChunk, change func([]Sample) ([]Sample, error)) e
 
 // insert stores a sample that is not later than the last.
 func (s *Series) insert(x Sample, policy Policy) (err error) {
-	c := &storedChunk{Chunk: chunk.Chunk{Run: s.tail}}
+	c := &storedChunk{Run: s.tail}
 	if x.Time < s.tail.First.Time && s.chunks > 0 {
 		if c, err = s.firstOf(0, x.Time, true); c == nil && err == nil {
 			c, err = s.firstOf(x.Time, math.MaxInt64, false)

@@ -197,7 +197,7 @@ func (m *model) expect(building bool) {
 		target, _ := s.Quantize(m.vector())
 		distance, reads := s.distanceTo(target), int64(0)
 		ok, err := s.searchIndex(&collector{
-			Query: Query{Target: target, Count: 10, Epsilon: 1}, distance: func(e Element) float32 { reads++; return distance(e) },
+			Target: target, Count: 10, Epsilon: 1, distance: func(e Element) float32 { reads++; return distance(e) },
 			txn: s.txn,
 		})
 		if must(m.t, err); !building && (!ok || reads > s.Len()/8) {

@@ -85,8 +85,7 @@ func roleProvider() *credentials.IAM {
 // credentialsFileError describes a problem with the credentials file. It omits the parser's error,
 // which quotes lines of the file, including secrets.
 func credentialsFileError(path string, err error) error {
-	var file *fs.PathError
-	if errors.As(err, &file) {
+	if file, ok := errors.AsType[*fs.PathError](err); ok {
 		return deniedError("the AWS credentials file: " + file.Error())
 	}
 	return deniedError(fmt.Sprintf("%s has no credentials for the profile %q: it needs aws_access_key_id and aws_secret_access_key, each on a line of the form name = value",

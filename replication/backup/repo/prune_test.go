@@ -54,7 +54,7 @@ func TestPruneFreesSpace(t *testing.T) {
 			Line: line, Node: line, Run: fmt.Sprintf("%08d", shard.age/day), Terms: terms, Start: Start{Offset: 100}, Until: 100, WallUntil: clock.UnixMilli(),
 		})
 		put(&Head{
-			Line: line, Node: line, Position: Position{Terms: terms, Offset: 100}, Wall: clock.UnixMilli(), Slots: "0-16383", Keep: int64(10 * day / time.Second),
+			Line: line, Node: line, Terms: terms, Offset: 100, Wall: clock.UnixMilli(), Slots: "0-16383", Keep: int64(10 * day / time.Second),
 		})
 	}
 	if p, err := Prune(t.Context(), &fullBucket{Bucket: b}, "", ConfiguredRetention, now); err != nil || p.Objects == 0 {
@@ -73,7 +73,7 @@ func TestBackupNamesAreUnique(t *testing.T) {
 	t.Parallel()
 	b := buckettest.NewMemory(nil)
 	line := strings.Repeat("a", 40)
-	cut := &Cut{Title: "before-deploy", Wall: 1, Lines: []CutLine{{Line: line, Position: Position{Terms: Terms{{ID: line}}, Offset: 1}, Slots: "0-16383"}}}
+	cut := &Cut{Title: "before-deploy", Wall: 1, Lines: []CutLine{{Line: line, Terms: Terms{{ID: line}}, Offset: 1, Slots: "0-16383"}}}
 	if err := Put(t.Context(), b, cut); err != nil {
 		t.Fatal(err)
 	}

@@ -61,7 +61,7 @@ func TestPruneRetainsTheLastGoodSnapshot(t *testing.T) {
 				}))
 			}
 			clock = now
-			check(Put(ctx, b, &Head{Line: id, Node: id, Position: Position{Terms: terms, Offset: 400}, Wall: now.UnixMilli(), Slots: "0-16383", Verifies: c.upgraded}))
+			check(Put(ctx, b, &Head{Line: id, Node: id, Terms: terms, Offset: 400, Wall: now.UnixMilli(), Slots: "0-16383", Verifies: c.upgraded}))
 
 			for range 2 {
 				p, err := Prune(ctx, b, "", day, now)

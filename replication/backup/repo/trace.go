@@ -219,7 +219,7 @@ func (x *line) segment(s span) (seg Segment, ok bool) {
 		return seg, false
 	}
 	return Segment{
-		RestoreLine: RestoreLine{Line: x.id, Snapshot: snapshot.SnapshotRef, Log: h.chain(snapshot.Start, limit.Offset), Limit: limit},
-		From:        time.UnixMilli(s.from), To: time.UnixMilli(s.to), Marks: h.marks,
+		Line: x.id, Snapshot: snapshot.SnapshotRef, Log: h.chain(snapshot.Start, limit.Offset), Limit: limit,
+		From: time.UnixMilli(s.from), To: time.UnixMilli(s.to), Marks: h.marks,
 	}, true
 }

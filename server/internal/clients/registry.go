@@ -21,7 +21,7 @@ type Registry struct {
 // NewRegistry returns an empty registry.
 func NewRegistry() *Registry {
 	// The epoch lies in the past, because a monotime of 0 means "none".
-	return &Registry{byID: make(map[uint64]*Client), Pauses: Pauses{epoch: time.Now().Add(-time.Second)}}
+	return &Registry{byID: make(map[uint64]*Client), epoch: time.Now().Add(-time.Second)}
 }
 
 // Add registers c under a fresh ID.

@@ -520,7 +520,7 @@ func (t *Thread) closure(outer *Function, base int, p *Proto) *Function {
 	t.vm.charge(functionBytes + 8*int64(len(p.captures)))
 	var f *Function
 	if n := len(p.captures); n <= len(closure{}.inline) {
-		c := &closure{Function: Function{proto: p, id: t.vm.nextID()}}
+		c := &closure{proto: p, id: t.vm.nextID()}
 		f, c.upvalues = &c.Function, c.inline[:n]
 	} else {
 		f = &Function{proto: p, id: t.vm.nextID(), upvalues: make([]*upvalue, n)}

@@ -232,7 +232,7 @@ func (loadHost) Log(int, string)                   {}
 
 // parseRegistration parses the arguments of register_function: a name and a function, or one table.
 func (l *Library) parseRegistration(t *lua.Thread) (f *Function, call *lua.Function) {
-	f = &Function{Script: Script{Declares: true, library: l, Bytes: len(l.Code)}}
+	f = &Function{Declares: true, library: l, Bytes: len(l.Code)}
 	switch t.Top() {
 	case 1:
 		named := t.Arg(1).Table()

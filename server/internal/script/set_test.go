@@ -58,7 +58,7 @@ func TestAddingALibraryRebuildsNoIndex(t *testing.T) {
 	var libraries []*Library
 	for i := range 5000 {
 		name := fmt.Sprint("L", i)
-		libraries = append(libraries, &Library{Name: name, Functions: []*Function{{Script: Script{SHA: name}, key: strings.ToLower(name)}}})
+		libraries = append(libraries, &Library{Name: name, Functions: []*Function{{SHA: name, key: strings.ToLower(name)}}})
 	}
 	set, err := NewSet(libraries[1:])
 	if err != nil {

@@ -71,7 +71,7 @@ func (s *Service) find(ctx context.Context, c Caller, name string) (Definition, 
 	}
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
-	res, err := s.call(ctx, home.ID, &request{Op: opResolve, Search: &search.Request{Query: search.Query{DB: c.DB, Index: name}}})
+	res, err := s.call(ctx, home.ID, &request{Op: opResolve, Search: &search.Request{DB: c.DB, Index: name}})
 	if err != nil || len(res.Entries) == 0 {
 		return Definition{}, index.ErrNoIndex //nolint:nilerr // this node's catalog decides
 	}

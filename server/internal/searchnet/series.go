@@ -72,7 +72,7 @@ func (s *Service) seriesPage(ctx context.Context, c Caller, q seriesQuery) (page
 		ctx, cancel := s.WithTimeout(ctx, 0)
 		defer cancel()
 		g, err = s.scatter(ctx, c, Definition{Schema: &schema.Schema{}}, &request{
-			Op: opSeries, Search: &search.Request{Query: search.Query{DB: c.DB}}, Series: &q,
+			Op: opSeries, Search: &search.Request{DB: c.DB}, Series: &q,
 		})
 		return err
 	})

@@ -194,8 +194,7 @@ func reply(w http.ResponseWriter, v any, err error) {
 	status := http.StatusOK
 	if err != nil {
 		status = http.StatusBadGateway // an error from the cluster or a node
-		var r httpError
-		if errors.As(err, &r) {
+		if r, ok := errors.AsType[httpError](err); ok {
 			status = r.status
 		}
 		v = map[string]string{"error": err.Error()}

@@ -16,7 +16,7 @@ func TestEditJSON(t *testing.T) {
 	stored := func(text string) { t.Helper(); v.expect("JSON.GET d", human.Quote(text)) }
 	// at expands the tree along the given rows, and returns an edit of the last one.
 	at := func(op, text string, rows ...int) jsonEdit {
-		req := jsonEdit{jsonRef: jsonRef{Key: []byte("d")}, Op: op, Text: text}
+		req := jsonEdit{Key: []byte("d"), Op: op, Text: text}
 		for _, i := range rows {
 			child := mustPost[jsonPage](v, "json/children", req.jsonRef).Children[i]
 			req.Steps, req.Version = append(slices.Clone(req.Steps), child.Step), child.Version

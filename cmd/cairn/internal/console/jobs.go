@@ -319,7 +319,7 @@ func (c *Console) planMoves(ctx context.Context, s *session, want jobRequest) (*
 		text += "The cluster stays online. You can stop the job; completed migrations are kept."
 	}
 	return &job{
-		jobState: jobState{Title: title, Plan: text, Idle: plan.Slots() == 0},
+		Title: title, Plan: text, Idle: plan.Slots() == 0,
 		run: func(ctx context.Context, j *job) error {
 			moves.Logf, moves.Moving = j.logf, j.moving
 			return moves.Execute(ctx, plan)
@@ -343,7 +343,7 @@ func (c *Console) planFailover(s *session, addr string) (*job, error) {
 		return nil, httpError{http.StatusBadRequest, addr + " is not a replica in a cluster"}
 	}
 	text := fmt.Sprintf("%s becomes the primary of slots %s, and %s its replica.\nClients pause for 30 to 140 ms and are redirected. No data is lost.", addr, admin.BriefSlots(primary.Slots), primary.Name())
-	return &job{jobState: jobState{Title: "Fail over to " + addr, Plan: text}, run: func(ctx context.Context, j *job) error {
+	return &job{Title: "Fail over to " + addr, Plan: text, run: func(ctx context.Context, j *job) error {
 		return c.failover(ctx, s.account, addr, j)
 	}}, nil
 }
@@ -376,7 +376,7 @@ func (c *Console) failover(ctx context.Context, account Account, addr string, j 
 
 func (c *Console) planBackup(s *session, name string) *job {
 	text := fmt.Sprintf("Backs up the current state as %s, to the nodes' backup storage.\nAll shards pause writes for a few milliseconds, so that the backup is consistent across them.", name)
-	return &job{jobState: jobState{Title: "Back up as " + name, Plan: text}, run: func(ctx context.Context, j *job) error {
+	return &job{Title: "Back up as " + name, Plan: text, run: func(ctx context.Context, j *job) error {
 		return c.BackUp(ctx, s.account, c.addresses()[0], name, j.log)
 	}}
 }

@@ -105,12 +105,11 @@ type sample struct {
 // since returns the activity since an earlier reading of the same node, which may be nil. After a
 // restart, the node's counters start from zero.
 func (r *reading) since(before *reading) sample {
-	s := sample{commands: map[string]histogram{}, metrics: metrics{
+	s := sample{commands: map[string]histogram{},
 		Version: r.info["cairn_version"], Up: int64(r.number("uptime_in_seconds")), Clients: int64(r.number("connected_clients")),
 		Memory: int64(r.number("used_memory_rss")), Disk: int64(r.number("engine_disk_used")),
 		DiskFree: int64(r.number("engine_disk_available")), DiskTotal: int64(r.number("engine_disk_total")),
-		MaxDisk: int64(r.number("maxdisk")), MaxDiskUsed: int64(r.number("maxdisk_used")),
-	}}
+		MaxDisk: int64(r.number("maxdisk")), MaxDiskUsed: int64(r.number("maxdisk_used"))}
 	if before == nil {
 		return s
 	}

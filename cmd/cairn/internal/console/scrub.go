@@ -13,7 +13,7 @@ With auto-repair, a corrupt cluster node fails over and fetches a new copy.
 Stopping the job, or logging out, stops the scrub.`
 
 func (c *Console) planScrub(s *session) *job {
-	return &job{jobState: jobState{Title: "Scrub all nodes", Plan: scrubPlan}, run: func(ctx context.Context, j *job) error {
+	return &job{Title: "Scrub all nodes", Plan: scrubPlan, run: func(ctx context.Context, j *job) error {
 		scrub := &admin.Scrub{
 			Client: admin.Client{Access: s.account.Apply(c.Access), Timeout: c.Timeout}, Seeds: c.addresses(), Wait: nodeWait,
 			Progress: func(read, total int64, _ time.Duration) { j.progress(read, total) },

@@ -47,7 +47,7 @@ func (c *Console) usage(s *session, r *http.Request) (any, error) {
 	if err := read(r, &req); err != nil {
 		return nil, err
 	}
-	u, err := c.measure(r.Context(), s, keytool.UsageOptions{Selection: keytool.Selection{DB: req.DB}, Top: prefixesShown})
+	u, err := c.measure(r.Context(), s, keytool.UsageOptions{DB: req.DB, Top: prefixesShown})
 	if err != nil {
 		return nil, err
 	}

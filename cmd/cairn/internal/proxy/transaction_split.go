@@ -74,7 +74,7 @@ func (s *session) divide(t *transaction) (parts []*part, commands []splitCommand
 		add := func(slot int, args [][]byte) {
 			p := bySlot[slot]
 			if p == nil {
-				p = &part{op: op{slot: slot}}
+				p = &part{slot: slot}
 				bySlot[slot], parts = p, append(parts, p)
 			}
 			p.effect |= r.effect & (once | writes)

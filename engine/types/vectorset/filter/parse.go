@@ -80,7 +80,7 @@ func Parse(text []byte) (*Filter, error) {
 	if len(text) > MaxLen {
 		return nil, fmt.Errorf("FILTER expression exceeds %d bytes", MaxLen)
 	}
-	p := &parser{Filter: Filter{selectors: map[string]int{}}, rest: text}
+	p := &parser{selectors: map[string]int{}, rest: text}
 	if p.expression(0); len(p.rest) > 0 {
 		p.syntaxError()
 	}

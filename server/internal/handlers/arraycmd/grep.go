@@ -47,7 +47,7 @@ func argrepWithin(limit time.Duration) func(*command.Ctx, *array.Array) {
 }
 
 func argrep(c *command.Ctx, a *array.Array, limit time.Duration) {
-	g := grep{selection: selection{limit: math.MaxUint64}}
+	g := grep{limit: math.MaxUint64}
 	if !validBound(c.Args[2]) || !validBound(c.Args[3]) {
 		c.Out.Error(errIndex)
 		return

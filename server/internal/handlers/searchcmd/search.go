@@ -61,7 +61,7 @@ func runSearch(c *command.Ctx, args [][]byte, p *profile) {
 }
 
 func parseSearch(c *command.Ctx, text []byte, a *arguments) *searchRequest {
-	r := &searchRequest{Request: search.Request{Query: newQuery(c, c.Args[1], text), Limit: defaultLimit}}
+	r := &searchRequest{Query: newQuery(c, c.Args[1], text), Limit: defaultLimit}
 	maxResults := c.Node.Config.Search().MaxSearchResults
 	if maxResults > 0 {
 		r.Limit = min(r.Limit, maxResults)

@@ -73,7 +73,7 @@ func queryIndex(c *command.Ctx) {
 }
 
 func mget(c *command.Ctx) {
-	r := &labelRequest{SeriesRequest: search.SeriesRequest{Last: true}}
+	r := &labelRequest{Last: true}
 	if _, err := r.parseLabelOptions(c.Args[1:], mgetKeywords); failed(c, err) {
 		return
 	}

@@ -150,7 +150,7 @@ type autoclaimArgs struct {
 func parseAutoclaim(c *command.Ctx) (o autoclaimArgs, ok bool) {
 	const defaultCount = 100
 	const maxCount = math.MaxInt64 / 16 // as in Redis: IDs that fit in memory
-	o = autoclaimArgs{Claim: types.Claim{Delivered: c.Txn.Now(), Count: -1}, count: defaultCount}
+	o = autoclaimArgs{Delivered: c.Txn.Now(), Count: -1, count: defaultCount}
 	if o.MinIdle, ok = minIdle(c, "XAUTOCLAIM"); !ok {
 		return o, false
 	}

@@ -22,8 +22,7 @@ func (j *Job) restoreWithFallback(ctx context.Context, want repo.Target, r *back
 	listing := j.listing
 	for {
 		err := j.restore(ctx, listing, want, r)
-		var piece *repo.CorruptPieceError
-		if errors.As(err, &piece) {
+		if piece, ok := errors.AsType[*repo.CorruptPieceError](err); ok {
 			if listing, err = j.skipCorruptPiece(listing, want, r.Moment, piece, err); err != nil {
 				return err
 			}

@@ -19,7 +19,7 @@ func fakeMember(t *testing.T, s memberStatus) (*Member, *responder) {
 	t.Cleanup(r.stop)
 	s.Addr = r.listener.Addr().String()
 	r.set(s)
-	return &Member{Request: Request{Stderr: io.Discard}, Nodes: []string{"self", s.Addr}, Shards: 2, Client: &admin.Client{Timeout: time.Minute}}, r
+	return &Member{Stderr: io.Discard, Nodes: []string{"self", s.Addr}, Shards: 2, Client: &admin.Client{Timeout: time.Minute}}, r
 }
 
 func TestMembersAgreeOnTime(t *testing.T) {

@@ -183,8 +183,7 @@ func (j *Job) openImages(ctx context.Context, want repo.Target, s *selection) (*
 			// Read the keys before changing anything, because they may be corrupt themselves.
 			err = shard.write(ctx, io.Discard)
 		}
-		var piece *repo.CorruptPieceError
-		if errors.As(err, &piece) {
+		if piece, ok := errors.AsType[*repo.CorruptPieceError](err); ok {
 			// A full restore reads the same log, so it helps only if other pieces cover this range.
 			_, err = j.skipCorruptPiece(j.listing, want, plan.Time, piece, err)
 			return nil, errors.Join(err, p.close())

@@ -140,7 +140,7 @@ func (d *Daemon) Signal(sig os.Signal) (exit bool) { return d.stop.signal(sig) }
 // sends on the network, so a test that simulates a crash must first disconnect the node and clone
 // its file system.
 func (d *Daemon) Kill() {
-	d.stop.request(stopCause{reason: "killed", Stop: node.Stop{Now: true}, err: ErrKilled})
+	d.stop.request(stopCause{reason: "killed", Now: true, err: ErrKilled})
 	<-d.done
 }
 

@@ -113,7 +113,7 @@ func (s *Scrub) discover(ctx context.Context) (passes []*scrubPass, err error) {
 		if i := slices.IndexFunc(answers, func(x NodeState) bool { return x.Err == nil && x.Self().ID == n.ID }); i >= 0 {
 			state = answers[i]
 		}
-		passes = append(passes, &scrubPass{ScrubbedNode: ScrubbedNode{ID: n.ID, Address: state.Addr, Role: n.Role}, first: state, last: state})
+		passes = append(passes, &scrubPass{ID: n.ID, Address: state.Addr, Role: n.Role, first: state, last: state})
 	}
 	return passes, nil
 }

@@ -25,8 +25,8 @@ func TestGroupIntoShardsSeparatesZones(t *testing.T) {
 		var nodes []*joiningNode
 		for i, zone := range c.zones {
 			nodes = append(nodes, &joiningNode{profile: &profile{
-				NewNode: NewNode{Addr: fmt.Sprint("127.0.0.1:", 7000+i)},
-				server:  wire.Value{Text: "availability_zone:" + string(zone) + "\r\n"},
+				Addr:   fmt.Sprint("127.0.0.1:", 7000+i),
+				server: wire.Value{Text: "availability_zone:" + string(zone) + "\r\n"},
 			}})
 		}
 		groups, err := groupIntoShards(nil, nodes, c.replicas)

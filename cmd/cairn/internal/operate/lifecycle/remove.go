@@ -111,7 +111,7 @@ func (o *Operator) includesSeed(ctx context.Context, addrs []string) bool {
 // there is evidence of its removal: an entry in the journal, or a node that has been reset.
 func (o *Operator) planForgotten(ctx context.Context, p *Plan, v *view, addr string) {
 	state := o.client(o.Access).Node(ctx, addr)
-	n := &node{Peer: admin.Peer{ID: state.Self().ID, Addr: addr}, state: &state, fields: state.Fields()}
+	n := &node{ID: state.Self().ID, Addr: addr, state: &state, fields: state.Fields()}
 	switch related := slices.ContainsFunc(v.nodes, func(m *node) bool { return n.lists(m.ID) }); {
 	case errors.As(state.Err, new(wire.ReplyError)) && !state.RejectsLogin():
 		p.reject("%s: %w", addr, state.Err)

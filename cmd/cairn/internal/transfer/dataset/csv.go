@@ -30,7 +30,7 @@ type csvReader struct {
 
 func readCSV(in *bufio.Reader, l layout, charset *textfile.Charset, o Options, fn func(*Record) error) error {
 	t := &csvReader{
-		table:   table{notes: newNotes(o.Note), plain: o.Quoting == textfile.PostgresText},
+		notes: newNotes(o.Note), plain: o.Quoting == textfile.PostgresText,
 		charset: charset,
 		rows: textfile.Rows{
 			Lines: &textfile.Lines{In: in, Limit: MaxRecord}, Separator: l.separator, Padded: l.padded,

@@ -108,7 +108,7 @@ type hybridDecoder struct {
 
 func newHybridDecoder(in span, width int) hybridDecoder {
 	corruptIf(width > 32, "a bit width is invalid")
-	return hybridDecoder{bitReader: bitReader{in: in}, width: width}
+	return hybridDecoder{in: in, width: width}
 }
 
 func (d *hybridDecoder) next() uint64 {

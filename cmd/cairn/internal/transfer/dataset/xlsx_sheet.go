@@ -26,7 +26,7 @@ func (w *workbook) readSheet(s sheet, o Options, fn func(*Record) error) error {
 	if rows.header, err = w.findHeader(s, o); err != nil {
 		return err
 	}
-	t := &sheetReader{table: table{notes: rows.notes}, rows: rows, null: o.Null}
+	t := &sheetReader{notes: rows.notes, rows: rows, null: o.Null}
 	for rows.row < rows.header {
 		if err := rows.next(); err != nil {
 			return err

@@ -260,7 +260,7 @@ func exportInPages(t *testing.T, c *keytool.Client) string {
 	w := record.NewWriter(&out, record.JSONL)
 	r := newLiveReader(c, record.CSV, false, w.Write)
 	for _, db := range []int{0, 3} {
-		o := keytool.ScanOptions{Selection: keytool.Selection{DB: db, Match: "k:*"}}
+		o := keytool.ScanOptions{DB: db, Match: "k:*"}
 		_, err := c.Scan(t.Context(), o, func(b keytool.Batch) (err error) {
 			for _, k := range b.Keys {
 				v := &liveValue{liveReader: r, db: db, key: k.Name, size: k.Bytes}

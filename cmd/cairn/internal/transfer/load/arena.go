@@ -1,6 +1,7 @@
 package load
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/cairndb/cairn/engine/rdb"
@@ -35,5 +36,5 @@ func (v *valueArena) command(e *rdb.Entry) []string {
 	if v.args = args[len(args):]; cap(v.args) < 3 {
 		v.args = make([]string, 0, chunkArgs)
 	}
-	return args[:len(args):len(args)]
+	return slices.Clip(args)
 }

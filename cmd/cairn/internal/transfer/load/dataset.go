@@ -50,7 +50,7 @@ func NewDataset(ctx context.Context, o DatasetOptions, left *LeftOut) (*Dataset,
 		return nil, err
 	}
 	o.Format.Expected, left.Export = mapper.KeyFields(), true
-	return &Dataset{fileList: fileList{ctx: ctx, left: left}, options: o, mapper: mapper}, nil
+	return &Dataset{ctx: ctx, left: left, options: o, mapper: mapper}, nil
 }
 
 // Close frees the temporary files.

@@ -107,7 +107,7 @@ func migration(t *testing.T, source string, target *testnode.Node) *testMigratio
 	if err != nil {
 		t.Fatal(err)
 	}
-	m := &testMigration{Migration: Migration{Source: from, Target: wire.Endpoint{Addr: target.Addr()}, Replace: true}}
+	m := &testMigration{Source: from, Target: wire.Endpoint{Addr: target.Addr()}, Replace: true}
 	m.Log = func(format string, args ...any) {
 		m.mu.Lock()
 		defer m.mu.Unlock()

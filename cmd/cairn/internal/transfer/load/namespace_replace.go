@@ -33,7 +33,7 @@ func (m *Migration) checkReplace(ctx context.Context, p plan) error {
 	}
 	m.Log("checking the source before the keys of the namespace are deleted")
 	l.Namespace = m.Namespace
-	c := &replaceCheck{applier: applier{l: l}, allowed: map[string]bool{}}
+	c := &replaceCheck{l: l, allowed: map[string]bool{}}
 	s := &scanner{Migration: m, plan: &p, l: l, started: true, yield: c.record}
 	if p.replicated { // a user for replication may lack SCAN and DUMP
 		for i := 0; i < len(p.source.Shards) && err == nil; i++ {

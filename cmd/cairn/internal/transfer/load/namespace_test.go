@@ -142,7 +142,7 @@ func TestNamespaceOutlivesFailingCopy(t *testing.T) {
 }
 
 func TestUnknownModuleFailsReplaceCheck(t *testing.T) {
-	c := &replaceCheck{applier: applier{l: &Loader{target: target{maxBulkLen: 100}}}, allowed: map[string]bool{"RESTORE": true}}
+	c := &replaceCheck{l: &Loader{maxBulkLen: 100}, allowed: map[string]bool{"RESTORE": true}}
 	wantError(t, c.record(restoreCommand("k", "\x07\x81modulety", 0)), "not supported")
 }
 

@@ -76,7 +76,7 @@ func (a *applier) boundary(args []string) error {
 	r := a.value
 	a.value = nil
 	if args[0] == beginRecord {
-		a.value = &replacement{valueParts: valueParts{key: a.l.Namespace.Key(args[1])}, db: a.db, slot: -1}
+		a.value = &replacement{key: a.l.Namespace.Key(args[1]), db: a.db, slot: -1}
 		if a.l.topology.Cluster {
 			a.value.slot = slotOf(a.value.key)
 		}

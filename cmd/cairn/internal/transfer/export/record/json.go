@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf16"
@@ -55,7 +56,7 @@ func parseJSON(text []byte) (node, error) {
 		var syntax *json.SyntaxError
 		// With the appended newline, a text that ends inside a literal or an escape fails at an
 		// offset beyond its end.
-		err := json.Unmarshal(append(text[:len(text):len(text)], '\n'), new(json.RawMessage))
+		err := json.Unmarshal(append(slices.Clip(text), '\n'), new(json.RawMessage))
 		if errors.As(err, &syntax) && syntax.Offset <= int64(len(text)) {
 			return node{}, fmt.Errorf("invalid JSON at %s: %w", textfile.Quote(string(text[max(syntax.Offset-1, 0):])), err)
 		}
