@@ -67,6 +67,10 @@ linters:
       checks: [all, -QF*] # the QF checks are editor refactorings
   exclusions:
     presets: [std-error-handling] # Close, Flush, Print and os.Remove
+    rules:
+      # S2 is part of the protocols between nodes, and existing backups have X25519 keys.
+      - linters: [staticcheck]
+        text: 'SA1019: .*(compress/s2\.Encode|age\.(GenerateX25519Identity|ParseRecipients)) is deprecated'
 
 issues:
   max-issues-per-linter: 0

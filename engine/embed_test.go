@@ -43,7 +43,8 @@ func TestUpdate(t *testing.T) {
 	if found != 1 {
 		t.Errorf("%d keys", found)
 	}
-	for range s.Names() {
+	for _, err := range s.Names() {
+		noError(t, err)
 		break
 	}
 }

@@ -398,12 +398,14 @@ func TestPermanentFailures(t *testing.T) {
 			f.on.Store(true)
 			if strings.HasPrefix(name, "manifest") {
 				ctx, cancel := context.WithCancel(context.Background())
-				go func() { <-failed; cancel(); failed <- nil }()
+				go func() { err := <-failed; cancel(); failed <- err }()
 				_ = s.Flush(ctx)
 			} else if err := setOne(s, "lost", "1"); err == nil {
 				t.Fatal("a write was acknowledged without a sync")
 			}
-			<-failed
+			if err := <-failed; err == nil {
+				t.Error("the failure was reported without its cause")
+			}
 			if err := setOne(s, "rejected", "1"); !errors.Is(err, ErrReadOnly) {
 				t.Errorf("got %v, want ErrReadOnly", err)
 			}

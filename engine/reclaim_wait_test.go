@@ -10,7 +10,6 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
-	"github.com/cairndb/cairn/engine/internal/subtree"
 	"github.com/cairndb/cairn/tools/poll"
 )
 

@@ -45,7 +45,7 @@ func TestGate(t *testing.T) {
 		g.expect(200, true)
 		time.Sleep(MaxLag - 1)
 		g.expect(300, true)
-		time.Sleep(1)
+		time.Sleep(time.Nanosecond)
 		g.expect(301, false)
 		g.expect(300, true)
 		opened := false

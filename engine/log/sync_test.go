@@ -124,8 +124,8 @@ func TestSlowSyncDelaysAcks(t *testing.T) {
 			t.Errorf("got %d delays, want 1", n)
 		}
 		select {
-		case <-done:
-			t.Fatal("acknowledged while the sync hangs")
+		case err := <-done:
+			t.Fatalf("acknowledged while the sync hangs: %v", err)
 		default:
 		}
 		fs.hold.Store(nil)

@@ -331,8 +331,8 @@ func TestOnWritten(t *testing.T) {
 	l.OnWritten(1, func(err error) { called <- err })
 	appendN(t, l, 0, 1)
 	select {
-	case <-called:
-		t.Fatal("the callback ran before the flush")
+	case err := <-called:
+		t.Fatalf("the callback ran before the flush: %v", err)
 	default:
 	}
 	if _, err := l.Flush(); err != nil {

@@ -108,9 +108,7 @@ func (c *plainGoRedis) crossSlot(ctx context.Context, n int) {
 	c.expect("MSET", "OK")(c.db.MSet(ctx, pairs).Result())
 	c.expect("MGET", values)(c.db.MGet(ctx, keys...).Result())
 	scan := c.db.Scan(ctx, 0, "*"+c.name+":string", 30).Iterator()
-	for scan.Next(ctx) {
-		found = append(found, scan.Val())
-	}
+	found = slices.AppendSeq(found, scan.Vals(ctx))
 	slices.Sort(found)
 	slices.Sort(keys)
 	c.expect("SCAN", keys)(slices.Compact(found), scan.Err())

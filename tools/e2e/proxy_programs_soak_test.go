@@ -139,7 +139,7 @@ func (p *unchangedProgram) startWorker(t *testing.T, proxy *meteredProxy) {
 			t.Errorf("a worker of %s has failed:\n%.8000s", p.name, text)
 		}
 		_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL)
-		<-exited
+		<-exited //nolint:errcheck // the test has ended the process
 	})
 }
 

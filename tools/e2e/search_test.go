@@ -85,9 +85,11 @@ func goRedisQueries(t *testing.T, db redis.UniversalClient, name string) {
 		is("true")(*scored.Docs[0].Score > 0, nil)
 	}
 	groups, err := db.FTAggregateWithArgs(ctx, name, "*", &redis.FTAggregateOptions{
-		GroupBy: []redis.FTAggregateGroupBy{{Fields: []any{"@color"}, Reduce: []redis.FTAggregateReducer{
-			{Reducer: redis.SearchSum, Args: []any{"@price"}, As: "sum"}}}},
-		SortBy: []redis.FTAggregateSortBy{{FieldName: "@sum", Asc: true}},
+		Steps: []redis.FTAggregateStep{
+			{GroupBy: &redis.FTAggregateGroupBy{Fields: []any{"@color"}, Reduce: []redis.FTAggregateReducer{
+				{Reducer: redis.SearchSum, Args: []any{"@price"}, As: "sum"}}}},
+			{SortBy: &redis.FTAggregateSortByStep{Fields: []redis.FTAggregateSortBy{{FieldName: "@sum", Asc: true}}}},
+		},
 	}).Result()
 	if is("<nil>")(err, nil); err == nil {
 		is("[{map[color:red sum:20]} {map[color:green sum:40]}]")(groups.Rows, nil)

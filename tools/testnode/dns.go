@@ -35,7 +35,7 @@ func NewDNSServer(t testing.TB) *DNSServer {
 		if err := server.Shutdown(); err != nil {
 			t.Error(err)
 		}
-		<-ended
+		<-ended //nolint:errcheck // the server was shut down
 	})
 	return n
 }

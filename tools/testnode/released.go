@@ -18,8 +18,9 @@ import (
 type Release string
 
 const (
-	// Format2Release is the first release with data format 2, and Format3Release that with format 3.
+	// Format2Release is the first release with data format 2.
 	Format2Release Release = "009feef1dbc102048dbc86869f1dbc181a3e50e6"
+	// Format3Release is the first release with data format 3.
 	Format3Release Release = "900e4e4d05e9f9f3ae12d01b250158cba7821f39"
 	// LastRelease is the only release that can be in a cluster with this build.
 	LastRelease Release = "a816b5833ee000cc88f03a5444bf7addd1191ef8"

@@ -221,7 +221,7 @@ func (r *scaleRun) restart(ctx context.Context) error {
 	case <-time.After(2 * r.o.RowTime):
 	}
 	r.stopNodes()
-	<-ended // with a broken connection
+	<-ended //nolint:errcheck // it ends with a broken connection
 	if n, err = r.firstGet(ctx, n.Dir, "`kill -9` under writes"); err != nil {
 		return err
 	}

@@ -13,7 +13,6 @@ import (
 	"github.com/cairndb/cairn/cluster/epoch"
 	"github.com/cairndb/cairn/cluster/internal/fixture"
 	"github.com/cairndb/cairn/cluster/slotmap"
-	"github.com/cairndb/cairn/replication"
 )
 
 // TestInSync simulates a primary f with replicas a, b and c. Times are in milliseconds. Commands:

@@ -273,7 +273,7 @@ func (cn *conn) pipeline(requests []*request) error {
 	err := cn.receive(sent)
 	if err != nil {
 		_ = cn.Close() // unblocks the writer
-		<-written
+		<-written      //nolint:errcheck // err is the cause
 		return err
 	}
 	return <-written

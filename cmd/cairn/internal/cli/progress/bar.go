@@ -91,7 +91,7 @@ func (b *Bar) fitting(columns int) (name, speed bool) {
 // Backdate sets the start of an operation that was not displayed at first. Call it before Set.
 func (b *Bar) Backdate(start time.Time) {
 	if b.began = start; b.bar != nil {
-		b.bar.DecoratorAverageAdjust(start)
+		_ = b.bar.DecoratorAverageAdjust(start) // fails only if the bar has ended
 	}
 }
 
