@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"fmt"
+	"math"
 	"strings"
 	"testing"
 	"time"
@@ -28,6 +29,7 @@ func newBenchConnWith(tb testing.TB, s setup) *benchConn { return newBenchConnTo
 func newBenchConnTo(tb testing.TB, srv *testServer) *benchConn {
 	c := &conn{}
 	c.Conn = c
+	c.arrival.setTime(math.MaxInt64 / 2) // never overtaken, because it has no socket to poll
 	c.Connect(srv.node, srv.Commands())
 	tb.Cleanup(func() { c.Disconnect(srv.node) })
 	c.setLimits(srv.node)

@@ -390,7 +390,11 @@ func (x *executor) dispatchWithRecover(c *conn, args [][]byte) (v verdict) {
 	start := len(c.Out.Buf)
 	defer func() {
 		if p := recover(); p != nil {
-			x.srv.log.Error("command panicked", "command", x.ctx.Cmd.Name, "panic", p, "stack", string(debug.Stack()))
+			name := "" // the panic may precede this executor's first handler
+			if x.ctx.Cmd != nil {
+				name = x.ctx.Cmd.Name
+			}
+			x.srv.log.Error("command panicked", "command", name, "panic", p, "stack", string(debug.Stack()))
 			c.Out.Buf = c.Out.Buf[:start]
 			c.Memory.End()
 			x.abandon()
