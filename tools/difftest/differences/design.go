@@ -391,8 +391,8 @@ var replication = []Difference{
 	{
 		Name:     "SETSLOT on the target",
 		Commands: "cluster|setslot",
-		Cairn:    "`CLUSTER SETSLOT … NODE` and `ADDSLOTS` are rejected if another shard has keys in the slot (if it is unassigned, more keys than the new owner), or does not respond. `SETSLOT … STABLE` first returns the migrated keys.",
-		Note:     "The remaining keys would become unreachable.",
+		Cairn:    "`CLUSTER SETSLOT … NODE` and `ADDSLOTS` are rejected if another shard has keys in the slot (if it is unassigned, more keys than the new owner), or does not respond.",
+		Note:     "The remaining keys would become unreachable. For the same reason, `SETSLOT … STABLE` first returns the migrated keys.",
 	},
 	{
 		Name:     "SETSLOT on a replica",
