@@ -305,10 +305,10 @@ func Number(s string) int64 {
 	return n
 }
 
-// votes reports whether the node is an active voter in the Raft configuration that the node newest
+// Votes reports whether the node is an active voter in the Raft configuration that the node newest
 // reports; a replaced voter may not know that it was replaced. If newest does not list the voters,
 // the node's own state is trusted.
-func (answer *NodeState) votes(newest *NodeState) bool {
+func (answer *NodeState) Votes(newest *NodeState) bool {
 	if answer.Err != nil || answer.fields["cluster_group_id"] != newest.fields["cluster_group_id"] {
 		return false
 	}

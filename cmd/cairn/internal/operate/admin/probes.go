@@ -113,10 +113,10 @@ func stopRisk(self *NodeState, others []NodeState) error {
 		}
 	}
 	// With fewer than three voters stopping any of them loses the quorum, so waiting cannot help.
-	if voters := int(self.number("cluster_group_voters")); voters >= 3 && self.votes(self) {
+	if voters := int(self.number("cluster_group_voters")); voters >= 3 && self.Votes(self) {
 		left := 0
 		for i := range others {
-			if others[i].votes(self) && others[i].number("cluster_group_silence_ms") <= 0 {
+			if others[i].Votes(self) && others[i].number("cluster_group_silence_ms") <= 0 {
 				left++
 			}
 		}

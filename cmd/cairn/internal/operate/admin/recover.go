@@ -56,7 +56,7 @@ func PlanRecovery(answers []NodeState) (*Recovery, error) {
 	p.chosen = slices.MaxFunc(grouped, newest)
 	p.voters, p.generation = int(p.chosen.number("cluster_group_voters")), p.chosen.number("cluster_group_generation")
 	for _, a := range grouped {
-		if a.votes(&p.chosen) {
+		if a.Votes(&p.chosen) {
 			p.voting = append(p.voting, a.Addr)
 		}
 	}

@@ -334,7 +334,7 @@ func (a *assessment) checkGroup() {
 		if n.Err != nil || n.fields["cluster_group_id"] != a.base.fields["cluster_group_id"] {
 			continue
 		}
-		if n.votes(a.base) {
+		if n.Votes(a.base) {
 			g.Answering = append(g.Answering, n.Addr)
 			if silence := n.number("cluster_group_silence_ms"); silence > 0 {
 				a.warn("%s: this voter has just restarted and grants no leases for another %.0f s: wait before you stop another node or fail over",

@@ -79,7 +79,7 @@ func (a *assessment) assessDomains(elsewhere string, domainOf func(*NodeState) s
 		self := n.Self()
 		members[id] = domainMember{
 			domain:         domainOf(n),
-			votes:          n.votes(a.base),
+			votes:          n.Votes(a.base),
 			linked:         n.fields["master_link_status"] == "up",
 			mayBePrimary:   self.Primary == "" || !self.is("nofailover") && n.fields["cluster_promotion_blocked"] == "",
 			replicasNeeded: max(n.sharedNumber("replication-acks"), n.sharedNumber("min-replicas-to-write")),

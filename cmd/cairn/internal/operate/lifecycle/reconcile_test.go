@@ -2,6 +2,7 @@ package lifecycle
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"testing"
 	"time"
@@ -192,6 +193,24 @@ func TestReconcileLostNodes(t *testing.T) {
 		nodes[0].Start()
 		f.converge(goal(1, 3, nodes...))
 		f.check(4, 1)
+	})
+}
+
+// TestReconcileAwaitsVoters covers a new voter that the others list before it has joined them.
+func TestReconcileAwaitsVoters(t *testing.T) {
+	sim.Run(t, func(t *testing.T, s *sim.Sim) {
+		nodes := s.StartNodes(3)
+		f, g := create(t, s, nodes, 2), goal(1, 2, nodes...)
+		f.converge(g)
+		once := func(ctx context.Context, o *Operator) (*Plan, error) { return o.Reconcile(ctx, g) }
+		for _, n := range nodes {
+			for _, flaw := range []string{"cluster_group_state:learner", "cluster_group_last:0"} {
+				p, err := f.reporting(n.Addr(), flaw).attempt(once, time.Minute)
+				if !errors.As(err, new(unsettledError)) || !strings.Contains(err.Error(), n.Addr()+" does not vote") {
+					t.Errorf("%v reports %s: got %v, want to wait for its vote\n%v", n, flaw, err, p)
+				}
+			}
+		}
 	})
 }
 

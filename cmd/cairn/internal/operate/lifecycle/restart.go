@@ -293,8 +293,5 @@ func (v *view) checkRestartable(p *RestartPlan) error {
 	if v.standalone {
 		return nil
 	}
-	if slices.ContainsFunc(v.voters(), func(id string) bool { return v.byID(id) == nil }) {
-		return errors.New("a removed node is still a voter of the Raft group")
-	}
-	return cmp.Or(v.checkSettled(), v.checkGroupSettled())
+	return cmp.Or(v.checkGroupSettled(), v.checkSettled())
 }

@@ -301,13 +301,19 @@ func (v *view) checkEnoughVoters() error {
 }
 
 // checkGroupSettled returns an error unless the Raft group has a leader and an odd number of
-// voters. An even number means that another change follows, which may remove the leader. While a
-// node is down, the group may be unable to make that change, so an even number is then accepted.
+// voters, and those that are running vote. The others can list a new voter before it has the log.
+// An even number means that another change follows, which may remove the leader. While a node is
+// down, the group may be unable to make that change, so an even number is then accepted.
 func (v *view) checkGroupSettled() error {
-	voters := len(v.voters())
-	switch {
-	case slices.ContainsFunc(v.voters(), func(id string) bool { return v.byID(id) == nil }):
-		return errors.New("a removed node is still a voter of the Raft group")
+	for _, id := range v.voters() {
+		switch n := v.byID(id); {
+		case n == nil:
+			return errors.New("a removed node is still a voter of the Raft group")
+		case n.live() && !n.state.Votes(v.base.state):
+			return fmt.Errorf("%s does not vote in the Raft group yet", n)
+		}
+	}
+	switch voters := len(v.voters()); {
 	case voters == 0 || len(v.filter((*node).live)) < len(v.nodes):
 	case voters%2 == 0:
 		return fmt.Errorf("the Raft group has %d voters, and has yet to add or remove one", voters)
