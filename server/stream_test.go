@@ -6,6 +6,7 @@ import (
 	"net"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -14,6 +15,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"github.com/cairndb/cairn/engine"
+	"github.com/cairndb/cairn/engine/types"
+	"github.com/cairndb/cairn/server/internal/budget"
 	"github.com/cairndb/cairn/server/wire"
 	"github.com/cairndb/cairn/tools/poll"
 )
@@ -238,6 +241,38 @@ func (f *faultyReads) MaybeError(op errorfs.Op) error {
 		return errors.New("injected: input/output error")
 	}
 	return nil
+}
+
+// TestStreamedMGETNeedsNoMoreMemory checks that other clients cannot take the memory that an MGET
+// needs to complete a reply that it has begun to send.
+func TestStreamedMGETNeedsNoMoreMemory(t *testing.T) {
+	largeReplyDrivers(t, func(t *testing.T, s setup) {
+		srv := start(t, s)
+		c, b := srv.dial(), srv.node.ClientMemory
+		values := map[string]string{
+			"large":   strings.Repeat("l", 16<<20-100), // leaves the buffer nearly full
+			"chunked": strings.Repeat("c", 300<<10),
+			"inline":  strings.Repeat("i", types.MaxInline),
+		}
+		for key, value := range values {
+			sendAll(t, c, "SET "+key+" "+value)()
+		}
+		for _, names := range []string{"large chunked chunked", "large" + strings.Repeat(" inline", 40) + " chunked inline"} {
+			reader := stall(t, srv, "MGET "+names, 1)
+			var lane budget.Account
+			lane.Open(b)
+			lane.Reserve(b.Largest())
+			taken := b.Pool()*3/2 - (b.Used() - b.Largest()) // any more would cause an eviction
+			b.Add(taken)
+			v, err := reader.Receive()
+			b.Add(-taken)
+			lane.Close()
+			if err != nil || !slices.EqualFunc(v.Elems, strings.Fields(names), func(e wire.Value, key string) bool { return e.Text == values[key] }) {
+				t.Errorf("MGET %.30s: got %d elements and error %v", names, len(v.Elems), err)
+			}
+			poll.Until(t, "the reply's memory is released", func() bool { return b.Used() < budget.Small })
+		}
+	})
 }
 
 // TestPartialReply checks that a disk error in the middle of a large reply closes the connection,

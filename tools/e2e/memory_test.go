@@ -1,9 +1,7 @@
 package e2e
 
 import (
-	"errors"
 	"fmt"
-	"io"
 	"net"
 	"path/filepath"
 	"regexp"
@@ -139,10 +137,6 @@ func (m *limitedNode) run(w memoryWorkload) {
 		// The first label query starts building the index, and may have to be repeated.
 		rejected := wire.IsReply(err, "TRYAGAIN") || tooLarge.MatchString(fmt.Sprint(err))
 		busy := strings.HasPrefix(w.text, "MIGRATE") && strings.Contains(fmt.Sprint(err), "OOM other clients")
-		if errors.Is(err, io.EOF) { // a connection error, so tools/testrun runs the test once more
-			m.t.Errorf("the node closed the connection: %v", err)
-			break
-		}
 		if err != nil && !busy && (!w.tooLarge || !rejected) {
 			m.t.Errorf("got %v, want a reply", err)
 			break

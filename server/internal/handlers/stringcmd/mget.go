@@ -8,6 +8,8 @@ import (
 const (
 	// openedBytes is the approximate size of an opened struct.
 	openedBytes = 192
+	// framingBytes is the most bytes that a bulk string adds to its value.
+	framingBytes = len("$536870912\r\n\r\n")
 	// maxStreamedValues limits the chunked values of a streamed MGET, because a detached
 	// transaction finds each of them by linear search.
 	maxStreamedValues = 16 << 10
@@ -80,11 +82,32 @@ func mgetRest(c *command.Ctx, from int, first opened) bool {
 	if chunked > maxStreamedValues {
 		c.StartStreaming = nil
 	}
-	if c.StartStreaming == nil && !c.Out.Ensure(int(size)+len(values)*len("$536870912\r\n\r\n")) {
+	// A lack of memory closes the connection once part of the reply has been sent, so the buffer
+	// gets its final size now.
+	buffer := int(size) + len(values)*framingBytes
+	if c.StartStreaming != nil {
+		buffer = min(buffer, streamBuffer+longestInlineRun(values)+framingBytes)
+	}
+	if !c.Out.Ensure(buffer) {
 		return true
 	}
 	for i := 0; i < len(values) && c.PartialReplyErr == nil; i++ {
 		values[i].write(c)
 	}
 	return true
+}
+
+// longestInlineRun returns the most bytes that consecutive values without chunks add to a reply.
+// They are buffered together, because a streamed reply is sent only after a chunk has been read.
+func longestInlineRun(values []opened) (longest int) {
+	run := 0
+	for i := range values {
+		if s := &values[i]; s.chunked() {
+			run = 0
+		} else {
+			run += int(s.Len()) + framingBytes
+			longest = max(longest, run)
+		}
+	}
+	return longest
 }

@@ -29,6 +29,9 @@ func writeString(c *command.Ctx, s *types.String) {
 	stringRange(c, s, 0, s.Len())
 }
 
+// streamBuffer is the most bytes of chunked values that a streamed reply buffers.
+const streamBuffer = command.StreamChunk + types.ChunkSize
+
 // stringRange writes the bytes [from, to) as a bulk string.
 func stringRange(c *command.Ctx, s *types.String, from, to int64) {
 	if value, ok := s.Inline(); ok {
@@ -37,9 +40,9 @@ func stringRange(c *command.Ctx, s *types.String, from, to int64) {
 	}
 	size := int(to - from)
 	if c.StartStreaming != nil {
-		size = min(size, command.StreamChunk+types.ChunkSize)
+		size = min(size, streamBuffer)
 	}
-	if !c.Out.Ensure(size) {
+	if c.BytesSent == 0 && !c.Out.Ensure(size) { // see mgetRest for a reply that is being sent
 		return
 	}
 	begin := len(c.Out.Buf)
