@@ -23,6 +23,7 @@ type clusterReconcileCmd struct {
 	Tolerance       float64  `default:"10" help:"Rebalance if a shard is this many percent below the mean in both slots and keys. 100 never does."`
 	SeparateZones   bool     `help:"Form a cluster only if the members of each shard have different availability-zone values."`
 	KeepPlacement   bool     `help:"Do not exchange replicas between shards whose members share a zone or host."`
+	AllowSingleCopy bool     `help:"Also exchange a shard's only replica. If its primary is destroyed meanwhile, the shard's data is lost."`
 	Restored        bool     `help:"Form the cluster from the nodes that cairn cluster restore has prepared, and never from empty ones."`
 	Watch           bool     `short:"w" help:"Keep reconciling until Ctrl-C. Needs --yes."`
 	MetricsAddress  string   `placeholder:"HOST:PORT" help:"With --watch: serve /metrics and /ready on this address."`
@@ -81,7 +82,7 @@ func (c *clusterReconcileCmd) Run(out *output, access *accessFlags) error {
 	defer o.Close()
 	goal := lifecycle.Goal{
 		Shards: c.Shards, Replicas: c.Replicas, Acks: c.ReplicationAcks, Tolerance: c.Tolerance,
-		SeparateZones: c.SeparateZones, KeepPlacement: c.KeepPlacement, Restored: c.Restored,
+		SeparateZones: c.SeparateZones, KeepPlacement: c.KeepPlacement, AllowSingleCopy: c.AllowSingleCopy, Restored: c.Restored,
 	}
 	if goal.Nodes, o.Access, err = access.resolveAll(c.Nodes, c.Password); err != nil {
 		return err

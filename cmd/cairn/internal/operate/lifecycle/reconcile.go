@@ -27,6 +27,8 @@ type Goal struct {
 	Restored bool
 	// KeepPlacement leaves replicas in their shards, even if they share a host with other members.
 	KeepPlacement bool
+	// AllowSingleCopy permits an exchange that leaves a shard without a replica until it is complete.
+	AllowSingleCopy bool
 	// AwaitLeaving waits for a leaving member that is down, instead of removing it as lost.
 	AwaitLeaving bool
 	// Manages, if set, reports whether a member with this hostname may be removed. Each node must

@@ -156,6 +156,9 @@ func (r *reconciliation) planMove(ctx context.Context, p *Plan, replica, to *nod
 	})
 }
 
+var errSingleCopy = errors.New("an exchange of replicas would leave a shard with one copy for two full syncs. " +
+	"Replace a replica by a node elsewhere, or accept that risk with --allow-single-copy")
+
 // planSpread separates the members of a shard that share a zone or host. The goal does not depend
 // on that, so a change that is not safe only causes a warning.
 func (r *reconciliation) planSpread(ctx context.Context) (*Plan, error) {
@@ -166,9 +169,12 @@ func (r *reconciliation) planSpread(ctx context.Context) (*Plan, error) {
 	nodes := r.members(c.Nodes)
 	var p *Plan
 	var err error
-	if c.Action == layout.Demote {
+	switch takesOnlyReplica := r.goal.Replicas == 1; {
+	case takesOnlyReplica && !r.goal.AllowSingleCopy: // a failover would only prepare the exchange
+		err = errSingleCopy
+	case c.Action == layout.Demote:
 		p, err = r.Failover(ctx, Failover{Node: nodes[0].state.Addr, Demote: true})
-	} else {
+	default:
 		p = r.newPlan("Fewer members of a shard share a zone or host.")
 		r.checkDonor(ctx, p, nodes[0])
 		r.planMove(ctx, p, nodes[0], r.v.byID(nodes[1].Primary), r.goal.Replicas-1)

@@ -258,6 +258,7 @@ func TestReconcileSeparatesHosts(t *testing.T) {
 		for i, n := range nodes {
 			f.do(n, "CONFIG", "SET", "cluster-host-label", string("abab"[i]), "replication-acks", "1")
 		}
+		g.AllowSingleCopy = true
 		if p, err := f.attempt(reconcile(g), time.Minute); err != nil || len(p.Steps) > 0 || !strings.Contains(p.String(), "cannot be separated") {
 			t.Fatalf("a shard that needs its replica for writes must keep it: %v\n%v", err, p)
 		}
@@ -267,9 +268,29 @@ func TestReconcileSeparatesHosts(t *testing.T) {
 		if g.KeepPlacement = true; f.converge(g) != "" {
 			t.Error("replicas move despite KeepPlacement")
 		}
-		f.converge(goal(2, 1, nodes...))
+		p, err := f.attempt(reconcile(goal(2, 1, nodes...)), time.Minute)
+		if err != nil || len(p.Steps) > 0 || !strings.Contains(p.String(), "--allow-single-copy") {
+			t.Fatalf("a shard must keep its only replica by default: %v\n%v", err, p)
+		}
+		g.KeepPlacement = false
+		f.converge(g)
 		f.follows(nodes[3], nodes[0])
 		f.follows(nodes[2], nodes[1])
+		f.checkKeys()
+	})
+}
+
+// With two replicas, an exchange leaves two copies, and needs no option.
+func TestReconcileExchangesSpareReplicas(t *testing.T) {
+	sim.Run(t, func(t *testing.T, s *sim.Sim) {
+		nodes := s.StartNodes(6)
+		f, g := create(t, s, nodes, 2), goal(2, 2, nodes...)
+		for i, n := range nodes {
+			f.do(n, "CONFIG", "SET", "cluster-host-label", string("abcdcd"[i]))
+		}
+		if actions := f.converge(g); !strings.Contains(actions, "replicate") {
+			t.Errorf("got the actions %q, want an exchange", actions)
+		}
 		f.checkKeys()
 	})
 }
