@@ -40,6 +40,25 @@ func TestAbandonedWriteOnStalledLoop(t *testing.T) {
 	}
 }
 
+// A write is dated anew when it finds a newer one and its client is still connected. The rest of
+// its pipeline, which is read after a hangup, must not count as older.
+func TestPipelineDoesNotOvertakeItself(t *testing.T) {
+	t.Parallel()
+	srv := start(t, setup{})
+	c, other := srv.dial(), srv.dial()
+	releaseFirst, releaseSecond := srv.holdSlot("first"), srv.holdSlot("second")
+	send(t, c, "STRLEN first", "SET k 1", "STRLEN second")
+	srv.outlastMargin()
+	send(t, c, "SET k 2") // stays in the socket
+	srv.outlastMargin()
+	expect(t, other, "SET k other", "+OK")
+	releaseFirst()
+	poll.Until(t, "the first write has run", func() bool { return !strings.Contains(do(t, other, "GET k"), "other") })
+	halfClose(c)
+	releaseSecond()
+	expectLast(t, c, ":0", "+OK", ":0", "+OK")
+}
+
 func TestWritesAreNotRecordedWithoutLateInput(t *testing.T) {
 	t.Parallel()
 	srv := start(t, setup{})
