@@ -32,6 +32,25 @@ func ClusterWideNames() []string { return slices.Clone(clusterWide) }
 
 func (d *Directive) clusterWide() bool { return slices.Contains(clusterWide, d.Name) }
 
+var managedDirectives = textOf("cluster-managed-directives")
+
+// managed reports whether the sources give only the initial value of a directive, because a tool
+// chooses the moment for each change.
+func (c *Config) managed(d *Directive) bool {
+	return slices.Contains(strings.Fields(managedDirectives.of(c)), d.Name)
+}
+
+// parseClusterWide parses a list of the main names of cluster-wide directives.
+func parseClusterWide(args []string, _ value) (value, error) {
+	names := strings.Fields(strings.ToLower(strings.Join(args, " ")))
+	for _, name := range names {
+		if !slices.Contains(clusterWide, name) {
+			return value{}, fmt.Errorf("%q is not one of %s", name, strings.Join(clusterWide, ", "))
+		}
+	}
+	return value{text: strings.Join(names, " ")}, nil
+}
+
 // supersedes reports whether e replaces o. Ties are broken the same way on all nodes.
 func (e entry) supersedes(o entry) bool {
 	return e.version > o.version || e.version == o.version && e.version != initialVersion && e.value > o.value

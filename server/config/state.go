@@ -63,12 +63,13 @@ func (c *Config) inState(d *Directive) bool {
 	return d == replicaOfDirective
 }
 
-// given returns the values of the directives that the sources set.
+// given returns the values of the directives that the sources set, except for the managed ones.
 func (l *loader) given() map[*Directive]string {
 	given := map[*Directive]string{}
 	for name := range l.seen {
-		d := find(name)
-		given[d] = l.c.value(d).text
+		if d := find(name); !l.c.managed(d) {
+			given[d] = l.c.value(d).text
+		}
 	}
 	return given
 }
@@ -93,18 +94,19 @@ func (c *Config) givenNow() map[*Directive]string {
 	return l.given()
 }
 
-// Change is a value that a node takes from StateFile or from another node, instead of its own.
+// Change is a value that replaces another, without a command on this node.
 type Change struct{ Name, Previous, Value string }
 
-// LoadState applies StateFile, and returns the values that override the sources. fs holds the data
-// directory. The caller must call SaveState once it has locked that directory.
-func (c *Config) LoadState(fs vfs.FS) (overridden []Change, err error) {
+// LoadState applies StateFile. It returns the saved values that override the sources, and the edits
+// of the sources that replace saved values. fs holds the data directory. The caller must call
+// SaveState once it has locked that directory.
+func (c *Config) LoadState(fs vfs.FS) (overridden, edits []Change, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	s, path := &c.state, fs.PathJoin(c.Dir(), StateFile)
 	s.fs = fs
 	if err := s.read(path); err != nil && !errors.Is(err, os.ErrNotExist) {
-		return nil, fmt.Errorf("%s: %w (without this file, the node starts with the values in its configuration)", path, err)
+		return nil, nil, fmt.Errorf("%s: %w (without this file, the node starts with the values in its configuration)", path, err)
 	}
 	maps.DeleteFunc(s.entries, func(d *Directive, _ entry) bool { return !c.inState(d) })
 	if !c.ClusterEnabled() {
@@ -115,23 +117,29 @@ func (c *Config) LoadState(fs vfs.FS) (overridden []Change, err error) {
 		if !ok {
 			continue
 		}
-		given, isGiven := s.given[d]
-		// Removing a line that was already overridden requests nothing.
-		edited := isGiven && (!e.isGiven || given != e.given) || !isGiven && e.isGiven && e.given == e.value
-		if edited {
-			e.version, e.value = s.nextVersion(), c.value(d).saved()
-		}
-		v, err := d.parseSaved(e.value)
+		saved, err := d.parseSaved(e.value)
 		if err != nil {
-			return nil, fmt.Errorf("%s: %s: %w", path, d.Name, err)
+			return nil, nil, fmt.Errorf("%s: %s: %w", path, d.Name, err)
 		}
-		if was := c.values[index[d]].Swap(v); !was.same(v) {
-			overridden = append(overridden, Change{d.Name, was.text, v.text})
+		given, isGiven := s.given[d]
+		changed := isGiven && (!e.isGiven || given != e.given)
+		// Removing a line that was already overridden requests nothing.
+		removed := !isGiven && e.isGiven && e.given == e.value
+		switch configured := c.value(d); {
+		case configured.same(saved):
+			// An edit may only record an earlier command. With a new version, it would undo the
+			// changes that the node has missed since.
+		case changed || removed:
+			e.version, e.value = s.nextVersion(), configured.saved()
+			edits = append(edits, Change{d.Name, saved.text, configured.text})
+		default:
+			c.values[index[d]].Store(saved)
+			overridden = append(overridden, Change{d.Name, configured.text, saved.text})
 		}
 		e.given, e.isGiven = given, isGiven
 		s.entries[d] = e
 	}
-	return overridden, nil
+	return overridden, edits, nil
 }
 
 // SaveState writes StateFile, if LoadState has changed its content.

@@ -14,7 +14,7 @@ import (
 func startNode(t *testing.T, path string, args ...string) *Config {
 	t.Helper()
 	c := loadNode(t, path, append(args, "--dir", filepath.Dir(path))...)
-	_, err := c.LoadState(vfs.Default)
+	_, _, err := c.LoadState(vfs.Default)
 	if err = errors.Join(err, c.SaveState()); err != nil {
 		t.Fatal(err)
 	}
@@ -24,6 +24,7 @@ func startNode(t *testing.T, path string, args ...string) *Config {
 // TestRoleAfterRestart runs steps that name a primary by its port, or 0 for no one:
 //
 //	file=N   edit the included file; "file=" removes the line
+//	args=N   edit the command line; "args=" removes the argument
 //	role=N   run REPLICAOF
 //	start=N  restart, and expect that role
 //	rewrite  run CONFIG REWRITE
@@ -39,6 +40,9 @@ func TestRoleAfterRestart(t *testing.T) {
 		"edit precedes a command":   "start=0 file=1 role=1 role=0 start=0",
 		"rewrite is no edit":        "start=0 role=1 rewrite role=0 start=0",
 		"rewrite overrides include": "file=1 start=1 role=0 rewrite file=2 start=0",
+		"unchanged arguments":       "args=1 start=1 role=0 start=0 role=2 start=2",
+		"start is the last command": "args=1 start=1 role=2 role=0 args=2 start=2 role=0 start=0",
+		"line becomes an argument":  "file=1 start=1 role=0 file= args=1 start=0",
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
@@ -46,21 +50,25 @@ func TestRoleAfterRestart(t *testing.T) {
 			writeFile(t, path, "include "+included)
 			writeFile(t, included, "")
 			var c *Config
+			var args []string
 			for step := range strings.FieldsSeq(steps) {
 				action, arg, _ := strings.Cut(step, "=")
 				port, _ := strconv.Atoi(arg)
 				host := map[bool]string{true: "h"}[port != 0]
+				line := map[string]string{"0": "replicaof no one", "1": "replicaof h 1", "2": "replicaof h 2"}[arg]
 				var err error
 				switch action {
 				case "file":
-					writeFile(t, included, map[string]string{"0": "replicaof no one", "1": "replicaof h 1", "2": "replicaof h 2"}[arg])
+					writeFile(t, included, line)
+				case "args":
+					args = strings.Fields(strings.Replace(line, "replicaof", "--replicaof", 1))
 				case "role":
 					err = c.SaveReplicaOf(host, port)
 					c.SetReplicaOf(host, port)
 				case "rewrite":
 					err = c.Rewrite()
 				case "start":
-					c = startNode(t, path)
+					c = startNode(t, path, args...)
 					wantValues(t, c, map[string]string{"replicaof": roleText(host, port)})
 				}
 				if err != nil {
@@ -76,8 +84,16 @@ func TestMalformedStateIsRejected(t *testing.T) {
 	for _, text := range []string{"replicaof", "replicaof x \"h 1\"", "replicaof 0 h", "\x00\x00\x00"} {
 		dir := t.TempDir()
 		writeFile(t, filepath.Join(dir, StateFile), text)
-		if _, err := loadNode(t, "", "--dir", dir).LoadState(vfs.Default); err == nil || !strings.Contains(err.Error(), StateFile) {
+		if _, _, err := loadNode(t, "", "--dir", dir).LoadState(vfs.Default); err == nil || !strings.Contains(err.Error(), StateFile) {
 			t.Errorf("%q: got %v, want an error that names the file", text, err)
 		}
+	}
+}
+
+func TestOnlyClusterWideDirectivesAreManaged(t *testing.T) {
+	t.Parallel()
+	_, _, err := Load("", []string{"--cluster-managed-directives", "replication-acks", "replicaof"})
+	if err == nil || !strings.Contains(err.Error(), `"replicaof" is not one of`) {
+		t.Errorf("got %v, want an error that names the directive", err)
 	}
 }

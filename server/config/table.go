@@ -272,6 +272,8 @@ var clusterDirectives = []*Directive{
 		doc(topicCluster, "Accept cross-slot requests if this node owns all of the slots"),
 	databaseCount("cluster-databases", "1", CairnOnly).
 		doc(topicCluster, "The number of databases in a cluster, at most 128, as in Valkey 9"),
+	list("cluster-managed-directives", "", parseClusterWide, CairnOnly).
+		doc(topicCluster, "The cluster-wide directives that a tool sets, so that editing them has no effect"),
 	text("cluster-sentinel-name", "", Hot|CairnOnly).checked(sentinelName).
 		doc(topicCluster, "The name by which Sentinel clients look up a single-shard cluster's primary"),
 	text("cluster-bus-secret", "", CairnOnly).

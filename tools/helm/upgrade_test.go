@@ -70,6 +70,18 @@ func TestChangesThatRestartNoNode(t *testing.T) {
 	}
 }
 
+// A restart during a scale-out must not raise replication-acks before the reconciler does.
+func TestAcksHaveOneOwner(t *testing.T) {
+	for values, want := range map[string]bool{"{replicas: 0}": true, "{replicas: 2}": true, "{config: replication-acks 2}": false} {
+		all := render(t, values)
+		managed := strings.Contains(all.nodeArgs(), "--cluster-managed-directives replication-acks")
+		reconciled := strings.Contains(strings.Join(all.reconciler().Spec.Containers[0].Args, " "), "--replication-acks=")
+		if managed != want || reconciled != want {
+			t.Errorf("%s: the nodes ignore edits: %v, the reconciler sets it: %v; want %v", values, managed, reconciled, want)
+		}
+	}
+}
+
 // TestTLSMigration checks each stage's ports, and that pods of the previous stage can still read
 // the configuration file.
 func TestTLSMigration(t *testing.T) {

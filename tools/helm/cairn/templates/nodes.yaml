@@ -64,6 +64,11 @@ spec:
             - /etc/cairn/{{ $file }}
             {{- end }}
             {{- end }}
+            {{- /* The reconciler raises it once the replicas are in sync. A restart must not. */}}
+            {{- if not (hasKey $directives "replication-acks") }}
+            - --cluster-managed-directives
+            - replication-acks
+            {{- end }}
             {{- with include "cairn.memory" . }}
             - --total-memory
             - {{ . }}

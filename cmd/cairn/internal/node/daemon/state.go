@@ -7,9 +7,12 @@ import (
 
 // loadState applies the role and the cluster-wide directives that the node had when it stopped.
 func (d *Daemon) loadState() error {
-	overridden, err := d.conf.LoadState(d.env.FS)
+	overridden, edits, err := d.conf.LoadState(d.env.FS)
 	for _, c := range overridden {
 		notice.Log(d.log, "a saved value overrides the configuration", "directive", c.Name, "value", c.Value, "configured", c.Previous, "file", config.StateFile)
+	}
+	for _, c := range edits {
+		d.log.Warn("the configuration has changed since the last start, and replaces a saved value", "directive", c.Name, "value", c.Value, "previous", c.Previous)
 	}
 	return err
 }

@@ -170,6 +170,41 @@ func TestOnlyEditsChangeSettings(t *testing.T) {
 	})
 }
 
+// An operator adds a value that is in effect to the configuration. The node then misses a change.
+func TestRecordedValueRevertsNothing(t *testing.T) {
+	Run(t, func(t *testing.T, s *Sim) {
+		nodes := oneShard(t, s, 3, 0)
+		do(t, nodes[0], "CONFIG", "SET", "backup-keep", "20")
+		nodes[2].Stop()
+		nodes[2].args = []string{"--backup-keep", "20"}
+		do(t, nodes[0], "CONFIG", "SET", "backup-keep", "90")
+		nodes[2].Start()
+		awaitSetting(t, "backup-keep", "90", nodes...)
+	})
+}
+
+// The Helm chart raises replication-acks in the configuration before the replicas exist.
+func TestEditOfManagedDirectiveBlocksNoWrites(t *testing.T) {
+	Run(t, func(t *testing.T, s *Sim) {
+		args := func(acks string) []string {
+			return []string{"--cluster-managed-directives", "replication-acks", "--replication-acks", acks}
+		}
+		nodes := formShards(t, s.StartNodes(3, args("0")...), 3)
+		restart := func(n *Node, args ...string) {
+			n.Stop()
+			n.args = args
+			n.Start()
+		}
+		restart(nodes[0], args("1")...)
+		expectSetting(t, "replication-acks", "0", nodes...)
+		eventually(t, nodes[0], "SET", "{"+tagIn(0)+"}", "v")
+
+		// The same value is a command once the tool no longer manages it.
+		restart(nodes[0], "--replication-acks", "1")
+		awaitSetting(t, "replication-acks", "1", nodes...)
+	})
+}
+
 func TestDifferingFoundersKeepTheirSettings(t *testing.T) {
 	Run(t, func(t *testing.T, s *Sim) {
 		nodes := formShards(t, append(s.StartNodes(2), s.StartNodes(1, "--backup-keep", "90")...), 3)
