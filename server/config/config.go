@@ -34,6 +34,8 @@ type Config struct {
 	savedNames []string
 	// pendingNames is separate from pending so that INFO does not wait for a file to be synced.
 	pendingNames atomic.Pointer[[]string]
+	// shared is separate from state so that a lease renewal does not wait for one either.
+	shared atomic.Pointer[sharedState]
 	// secretFiles never changes after loading; see secretfiles.go.
 	secretFiles []*secretFile
 	secretErr   atomic.Pointer[error]
@@ -76,6 +78,7 @@ func newConfig() *Config {
 		v.automatic = d.Flags&Automatic != 0
 		c.values[i].Store(&v)
 	}
+	c.shared.Store(new(sharedState))
 	return c
 }
 
@@ -224,23 +227,26 @@ func (c *Config) swap(changes []change) {
 	slices.Reverse(changes)
 }
 
-// notify calls the watchers of the directives whose value changed or is no longer automatic, or
-// that are Volatile or Automatic.
+// notify calls the watchers of changes that have been swapped in, until one fails.
 func (c *Config) notify(changes []change) error {
+	for _, w := range c.watchersOf(changes) {
+		if err := w.fn(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// watchersOf returns the watchers of the directives whose value changed or is no longer automatic,
+// or that are Volatile or Automatic.
+func (c *Config) watchersOf(changes []change) []watcher {
 	changed := func(d *Directive) bool {
 		return slices.ContainsFunc(changes, func(ch change) bool {
 			v := c.value(d)
 			return ch.d == d && (ch.v.text != v.text || ch.v.automatic != v.automatic || d.Flags&(Volatile|Automatic) != 0)
 		})
 	}
-	for _, w := range c.watchers {
-		if slices.ContainsFunc(w.on, changed) {
-			if err := w.fn(); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
+	return slices.DeleteFunc(slices.Clone(c.watchers), func(w watcher) bool { return !slices.ContainsFunc(w.on, changed) })
 }
 
 // OnChange registers fn to be called after a Set that changes any of the named directives. If fn

@@ -3,6 +3,7 @@ package config
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 )
@@ -61,11 +62,31 @@ func (e entry) supersedes(o entry) bool {
 func (c *Config) JoinCluster(id string) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	return c.joinCluster(id)
+}
+
+// ResumeCluster takes the cluster that the node belongs to at startup, or "". Only a member that was
+// upgraded has no StateFile: any other node has created one before it joined, and so awaits the
+// cluster's values unless it has saved them.
+func (c *Config) ResumeCluster(id string) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	switch member := id != ""; {
+	case !member && !c.state.exists:
+		return c.writeState()
+	case member && c.state.exists:
+		return c.joinCluster(id)
+	}
+	return nil
+}
+
+func (c *Config) joinCluster(id string) error {
 	if c.state.cluster == id {
 		return nil
 	}
 	c.state.cluster = id
 	clear(c.state.entries)
+	c.share()
 	return c.saveState()
 }
 
@@ -94,6 +115,7 @@ func (c *Config) InitClusterValues() error {
 			c.state.entries[d] = c.state.initial(d, c.value(d).saved())
 		}
 	}
+	c.share()
 	return c.saveState()
 }
 
@@ -121,17 +143,46 @@ func (c *Config) proposals(changes []change) map[*Directive]entry {
 	return entries
 }
 
+// sharedState is an immutable copy of the entries that are in effect.
+type sharedState struct {
+	cluster, text string
+	entries       map[*Directive]entry
+}
+
+// share shows a change of the entries to other nodes.
+func (c *Config) share() {
+	c.shared.Store(&sharedState{c.state.cluster, c.state.format(false), maps.Clone(c.state.entries)})
+}
+
 // ClusterValues returns the node's entries, in the format that MergeClusterValues reads. The text
-// is equal on nodes that agree.
-func (c *Config) ClusterValues() string {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.state.format(false)
+// is equal on nodes that agree. It does not block.
+func (c *Config) ClusterValues() string { return c.shared.Load().text }
+
+// AppliedClusterValues reports whether each entry in another node's text, or one that it does not
+// supersede, is in effect. It does not block.
+func (c *Config) AppliedClusterValues(text string) bool {
+	own := c.shared.Load()
+	if text == own.text {
+		return true
+	}
+	cluster, theirs, err := parseState(text)
+	for d, e := range theirs {
+		if d.clusterWide() && (cluster != own.cluster || e.supersedes(own.entries[d])) {
+			return false
+		}
+	}
+	return err == nil
+}
+
+// SavedClusterValues is like AppliedClusterValues, but the entries must also survive a restart. It
+// repeats a save that has failed.
+func (c *Config) SavedClusterValues(text string) bool {
+	return c.AppliedClusterValues(text) && c.SaveState() == nil
 }
 
 // MergeClusterValues applies and saves the entries of another node that supersede this node's. It
 // returns the values that have changed, and reports whether any entry has. The values take effect
-// even if they cannot be saved.
+// even if they cannot be saved or a watcher fails, because the cluster has decided on them.
 func (c *Config) MergeClusterValues(text string) (changed []Change, merged bool, err error) {
 	cluster, theirs, err := parseState(text)
 	c.mu.Lock()
@@ -160,8 +211,9 @@ func (c *Config) MergeClusterValues(text string) (changed []Change, merged bool,
 	if len(newer) == 0 {
 		return nil, false, err
 	}
-	if err := c.apply(changes); err != nil {
-		return nil, false, err
+	c.swap(changes)
+	for _, w := range c.watchersOf(changes) {
+		err = errors.Join(err, w.fn())
 	}
 	return changed, true, errors.Join(err, c.adopt(newer))
 }

@@ -31,8 +31,9 @@ const stateHeader = "# Written by Cairn. To change a value, use a command or the
 
 // state is the content of StateFile. Config.mu guards it.
 type state struct {
-	fs   vfs.FS // nil if the state is not saved
-	text string // as last read or written
+	fs     vfs.FS // nil if the state is not saved
+	text   string // as last read or written
+	exists bool   // the file does, although text may be empty
 
 	cluster string // the ID of the cluster that the entries belong to; "" if there is none
 	entries map[*Directive]entry
@@ -139,6 +140,7 @@ func (c *Config) LoadState(fs vfs.FS) (overridden, edits []Change, err error) {
 		e.given, e.isGiven = given, isGiven
 		s.entries[d] = e
 	}
+	c.share()
 	return overridden, edits, nil
 }
 
@@ -175,13 +177,18 @@ func (s *state) nextVersion() uint64 {
 	return version
 }
 
-// record saves entries. If that fails, the previous ones stay.
+// record saves entries. If that fails, the previous ones stay, and no other node sees the new ones.
 func (c *Config) record(entries map[*Directive]entry) error {
+	if len(entries) == 0 {
+		return nil
+	}
 	before := maps.Clone(c.state.entries)
-	err := c.adopt(entries)
+	maps.Copy(c.state.entries, entries)
+	err := c.supersedeSources(slices.Collect(maps.Keys(entries))...)
 	if err != nil {
 		c.state.entries = before
 	}
+	c.share()
 	return err
 }
 
@@ -191,6 +198,7 @@ func (c *Config) adopt(entries map[*Directive]entry) error {
 		return nil
 	}
 	maps.Copy(c.state.entries, entries)
+	c.share()
 	return c.supersedeSources(slices.Collect(maps.Keys(entries))...)
 }
 
@@ -212,15 +220,22 @@ func (c *Config) supersedeSources(directives ...*Directive) error {
 }
 
 func (c *Config) saveState() error {
-	s := &c.state
-	text := s.format(true)
-	if s.fs == nil || text == s.text {
+	if c.state.format(true) == c.state.text {
 		return nil
 	}
+	return c.writeState()
+}
+
+func (c *Config) writeState() error {
+	s := &c.state
+	if s.fs == nil {
+		return nil
+	}
+	text := s.format(true)
 	if err := fsutil.ReplaceFile(s.fs, s.fs.PathJoin(c.Dir(), StateFile), []byte(stateHeader+text)); err != nil {
 		return err
 	}
-	s.text = text
+	s.text, s.exists = text, true
 	return nil
 }
 
@@ -234,7 +249,7 @@ func (s *state) read(path string) error {
 	if err != nil {
 		return err
 	}
-	s.text = strings.TrimPrefix(string(content), stateHeader)
+	s.text, s.exists = strings.TrimPrefix(string(content), stateHeader), true
 	s.cluster, s.entries, err = parseState(s.text)
 	return err
 }

@@ -97,3 +97,18 @@ func TestOnlyClusterWideDirectivesAreManaged(t *testing.T) {
 		t.Errorf("got %v, want an error that names the directive", err)
 	}
 }
+
+// On a full disk, a watcher can fail to save what it has applied.
+func TestFailingWatcherRevertsNoClusterValue(t *testing.T) {
+	t.Parallel()
+	c, applied := loadNode(t, "", "--cluster-enabled", "yes"), 0
+	c.OnChange([]string{"replication-acks"}, func() error { return errors.New("disk full") })
+	c.OnChange([]string{"replication-acks"}, func() error { applied = c.ReplicationAcks(); return nil })
+	if err := c.JoinCluster("a"); err != nil {
+		t.Fatal(err)
+	}
+	_, merged, err := c.MergeClusterValues("cluster a\nreplication-acks 5 1\n")
+	if !merged || err == nil || c.ReplicationAcks() != 1 || applied != 1 {
+		t.Errorf("got %v, %v, the value %d, and %d in a watcher; want 1 and an error", merged, err, c.ReplicationAcks(), applied)
+	}
+}

@@ -2,8 +2,8 @@
 // Package config versions and saves the values, and package spread carries them.
 //
 // A change reads from a quorum of the voters first, so that its version is the highest regardless
-// of clock skew, and succeeds once a quorum has it. A primary that has been away reads from a quorum
-// before it serves, so it has every change that has succeeded.
+// of clock skew, and succeeds once a quorum has saved it. A primary that has been away reads from a
+// quorum before it serves, so it has every change that has succeeded.
 package settings
 
 import (
@@ -60,8 +60,9 @@ func Start(ctx context.Context, o Options) *Manager {
 	m := &Manager{o: o}
 	m.peers = spread.New(spread.Options{
 		Subject: "directives", Cluster: o.Cluster, Dial: o.Cluster.DialSettings, MaxText: maxText,
-		Text: m.text, Merge: m.merge, Logger: o.Logger,
+		Text: m.text, Merge: m.merge, Saved: o.Config.SavedClusterValues, Logger: o.Logger,
 	})
+	m.logSaveError(o.Config.ResumeCluster(string(o.Cluster.Membership().Cluster)))
 	o.Cluster.HandleSettings(m.peers.Serve, m.catchUp)
 	if m.follow().Cluster != "" && o.Cluster.View().Self().Primary == "" {
 		m.catchUp(ctx)
@@ -166,8 +167,8 @@ func (m *Manager) catchUp(ctx context.Context) {
 
 // Errors of Change.
 var (
-	ErrNoQuorum    = errors.New("the directive has one value per cluster, and a majority of the voters is unreachable; nothing was changed")
-	ErrUnconfirmed = errors.New("the value is set on this node, but a majority of the voters has not confirmed it; it spreads when they are reachable")
+	ErrNoQuorum    = errors.New("the directive has one value per cluster, and a majority of the voters is unreachable, starting, not upgraded or unable to save it; nothing was changed")
+	ErrUnconfirmed = errors.New("the value is set on this node, but a majority of the voters has not saved it; it spreads when they are available")
 )
 
 // Covers reports whether setting the name/value pairs changes the whole cluster. m may be nil.

@@ -6,9 +6,9 @@
 // in pairs: when a node joins or reconnects, and periodically with a random peer. The protocol is:
 //
 //	caller → node: digest(8) of its text
-//	node → caller: 1 if its own digest matches, which ends the exchange; otherwise 0 and its text
+//	node → caller: 1 if it has saved that text, which ends the exchange; otherwise 0 and its text
 //	caller → node: the caller's text, merged with the node's
-//	node → caller: 1 once that has been applied
+//	node → caller: 1 once it has applied and saved that, or 0 if it could not
 //
 // A text is preceded by its length(4, big endian).
 package spread
@@ -43,7 +43,10 @@ type Options struct {
 	Text    func() string
 	MaxText int
 	// Merge applies another node's state, and reports whether that has changed this node's.
-	Merge  func(text string) (changed bool)
+	Merge func(text string) (changed bool)
+	// Saved, if not nil, reports whether this node would still have all of a state after a restart.
+	// Until it does, the other node repeats the sync.
+	Saved  func(text string) bool
 	Logger *slog.Logger
 }
 
@@ -77,6 +80,9 @@ const (
 
 // New returns a Syncer. The caller must call Run, and pass incoming streams to Serve.
 func New(o Options) *Syncer {
+	if o.Saved == nil {
+		o.Saved = func(string) bool { return true }
+	}
 	return &Syncer{o: o, wake: make(chan struct{}, 1), pending: make(map[slotmap.NodeID]bool)}
 }
 
@@ -172,7 +178,7 @@ func (s *Syncer) syncPending(ctx context.Context) (done bool) {
 			sem <- struct{}{}
 			defer func() { <-sem }()
 			err := s.SyncWith(ctx, id)
-			if err == nil {
+			if err == nil || isStreamRejected(err) && ctx.Err() == nil {
 				return
 			}
 			s.o.Logger.Debug("failed to sync with node", "subject", s.o.Subject, "node", id, "err", err)
@@ -197,15 +203,15 @@ var digestTable = crc64.MakeTable(crc64.ECMA)
 
 func digestOf(text string) uint64 { return crc64.Checksum([]byte(text), digestTable) }
 
-// SyncWith runs the caller's side of the sync protocol. A node that rejects the stream counts as
-// synced; see isStreamRejected.
+var errNotSaved = errors.New("the node has failed to apply or save the state")
+
+// SyncWith runs the caller's side of the sync protocol. If it succeeds, this node has merged the
+// other's state, and the other has saved this one's.
 func (s *Syncer) SyncWith(ctx context.Context, id slotmap.NodeID) error {
 	ctx, cancel := context.WithTimeout(ctx, syncTimeout)
 	defer cancel()
 	conn, err := s.o.Dial(ctx, id)
-	if isStreamRejected(err) && ctx.Err() == nil {
-		return nil
-	} else if err != nil {
+	if err != nil {
 		return err
 	}
 	defer conn.Close()
@@ -224,8 +230,10 @@ func (s *Syncer) SyncWith(ctx context.Context, id slotmap.NodeID) error {
 	if err := writeText(conn, nil, s.o.Text()); err != nil {
 		return err
 	}
-	_, err = readFlag(conn)
-	return err
+	if saved, err := readFlag(conn); err != nil || saved {
+		return err
+	}
+	return errNotSaved
 }
 
 // Serve runs the responding side of the sync protocol.
@@ -237,17 +245,23 @@ func (s *Syncer) Serve(conn net.Conn) {
 		return
 	}
 	local := s.o.Text()
-	if binary.BigEndian.Uint64(digest[:]) == digestOf(local) {
+	if binary.BigEndian.Uint64(digest[:]) == digestOf(local) && s.o.Saved(local) {
 		_, _ = conn.Write([]byte{1})
 		return
 	}
 	if writeText(conn, []byte{0}, local) != nil {
 		return
 	}
-	if text, err := readText(conn, s.o.MaxText); err == nil {
-		s.merge(text)
-		_, _ = conn.Write([]byte{1})
+	text, err := readText(conn, s.o.MaxText)
+	if err != nil {
+		return
 	}
+	s.merge(text)
+	var saved byte
+	if s.o.Saved(text) {
+		saved = 1
+	}
+	_, _ = conn.Write([]byte{saved})
 }
 
 func readFlag(r io.Reader) (set bool, err error) {

@@ -4,9 +4,13 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
+
+	"github.com/cairndb/cairn/server/config"
 	"github.com/cairndb/cairn/tools/poll"
 )
 
@@ -95,6 +99,44 @@ func TestJoiningNodeAdoptsSettings(t *testing.T) {
 	})
 }
 
+// onStateSave calls fn whenever n saves its state file, from its next start.
+func onStateSave(n *Node, fn func() error) {
+	n.Faults = errorfs.InjectorFunc(func(op errorfs.Op) error {
+		if op.Kind == errorfs.OpCreate && strings.Contains(op.Path, config.StateFile) {
+			return fn()
+		}
+		return nil
+	})
+}
+
+// A node saves that it has joined, and then the cluster's values. If it stops before either, it
+// must not take itself for an upgraded member, which keeps its own values.
+func TestRestartWhileJoiningAdoptsSettings(t *testing.T) {
+	for saves := range int32(2) {
+		t.Run(fmt.Sprintf("after %d saves", saves), func(t *testing.T) {
+			Run(t, func(t *testing.T, s *Sim) {
+				nodes, added := oneShard(t, s, 3, 0, "--replication-acks", "1"), s.AddNode()
+				var joining atomic.Bool
+				var saved atomic.Int32
+				onStateSave(added, func() error {
+					if joining.Load() && saved.Add(1) > saves {
+						return errorfs.ErrInjected
+					}
+					return nil
+				})
+				added.Start()
+				joining.Store(true)
+				follow(t, added, nodes[0])
+				awaitHealthy(t, append(nodes, added), 3)
+				added.Stop()
+				joining.Store(false)
+				added.Start()
+				awaitSetting(t, "replication-acks", "1", added)
+			})
+		})
+	}
+}
+
 // A node that leaves must not carry its cluster's newer versions into another cluster.
 func TestSettingsStayInTheirCluster(t *testing.T) {
 	Run(t, func(t *testing.T, s *Sim) {
@@ -152,6 +194,51 @@ func TestSettingsNeedQuorum(t *testing.T) {
 			do(t, away, "CONFIG", "SET", "min-replicas-to-write", "0")
 			away.Kill()
 		}
+	})
+}
+
+func TestStartingVoterConfirmsNoSetting(t *testing.T) {
+	Run(t, func(t *testing.T, s *Sim) {
+		nodes := formShards(t, s.StartNodes(3), 3)
+		starting := nodes[1]
+		nodes[2].Kill()
+		starting.Stop()
+		starting.args = []string{"--backup-keep", "90"} // which it saves late in its start
+		release, started := make(chan struct{}), make(chan error)
+		var blocked atomic.Bool
+		onStateSave(starting, func() error {
+			blocked.Store(true)
+			<-release
+			return nil
+		})
+		go func() { started <- starting.TryStart() }()
+		poll.Until(t, "the voter is about to share its settings", blocked.Load)
+		v, err := nodes[0].Do("CONFIG", "SET", "appendfsync", "no")
+		close(release)
+		if !strings.Contains(v.Text, "nothing was changed") {
+			t.Errorf("got %v, %v, want a rejection", v, err)
+		}
+		if err := <-started; err != nil {
+			t.Fatal(err)
+		}
+	})
+}
+
+func TestUnsavedSettingIsNotConfirmed(t *testing.T) {
+	Run(t, func(t *testing.T, s *Sim) {
+		nodes := formShards(t, s.StartNodes(3), 3)
+		s.Skip(5 * time.Second)
+		nodes[1].FillDisk()
+		nodes[2].FillDisk()
+		expectError(t, nodes[0], "has not saved it", "CONFIG", "SET", "cluster-node-timeout", "2000")
+		expectSetting(t, "cluster-node-timeout", "2000", nodes...)
+
+		s.Heal()
+		s.Skip(5 * time.Second)
+		s.Isolate(nodes[1])
+		nodes[1].PowerOff()
+		nodes[1].Start()
+		expectSetting(t, "cluster-node-timeout", "2000", nodes[1])
 	})
 }
 
