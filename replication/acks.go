@@ -74,8 +74,9 @@ type ackWaiter struct {
 	n     int
 	ids   []string // replicas that must have off, in addition to any n
 	level Level
-	gated bool // waits for the gate instead
-	fn    func(error)
+	// gated waits for the gate instead, and inSync for all awaited replicas.
+	gated, inSync bool
+	fn            func(error)
 }
 
 // Count returns how many replicas have the log up to off.
@@ -135,6 +136,9 @@ func (a *Acks) reached(off engine.Offset, n int, level Level) bool {
 func (a *Acks) satisfied(w *ackWaiter) bool {
 	if w.gated {
 		return a.isOpen(w.off, time.Now())
+	}
+	if w.inSync {
+		return a.inSyncHave(w.off, w.level)
 	}
 	for _, id := range w.ids {
 		if r := a.replicas[id]; r == nil || r.state[w.level] < w.off {
@@ -280,8 +284,14 @@ func (a *Acks) Wait(ctx context.Context, off engine.Offset, n int, level Level) 
 // WaitAll blocks until all replicas with the given node IDs are connected and have the log up to
 // off, or ctx ends.
 func (a *Acks) WaitAll(ctx context.Context, off engine.Offset, ids []string, level Level) error {
+	return a.await(ctx, &ackWaiter{off: off, ids: ids, level: level})
+}
+
+// await blocks until w is satisfied, or ctx ends.
+func (a *Acks) await(ctx context.Context, w *ackWaiter) error {
 	done := make(chan error, 1)
-	cancel := a.register(&ackWaiter{off: off, ids: ids, level: level, fn: func(err error) { done <- err }})
+	w.fn = func(err error) { done <- err }
+	cancel := a.register(w)
 	defer cancel()
 	select {
 	case err := <-done:
@@ -311,6 +321,10 @@ func (a *Acks) Request(level Level) (done func()) {
 func (a *Acks) RequestOnce(level Level) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	a.requestOnce(level)
+}
+
+func (a *Acks) requestOnce(level Level) {
 	for _, r := range a.replicas {
 		r.once |= ackFlags[level]
 		r.s.requestAck()
@@ -360,11 +374,15 @@ func (a *Acks) find(s *session) *acked {
 
 func (a *Acks) leave(s *session) {
 	a.mu.Lock()
-	defer a.mu.Unlock()
 	if r := a.find(s); r != nil {
 		a.depart(s.hello.nodeID, r.state)
 		delete(a.replicas, s.hello.nodeID)
 		wake.Notify(a.watcher)
+	}
+	due := a.due()
+	a.mu.Unlock()
+	for _, w := range due {
+		w.fn(nil)
 	}
 }
 

@@ -43,6 +43,7 @@ var impliedBy = map[string][][]string{
 	"cairn.replace":   replacingCommands,
 	"cairn.unstage":   replacingCommands,
 	"cairn.changed":   replacingCommands,
+	"cairn.waitsync":  {{"set"}, {"hset"}, {"json.set"}, {"del"}, {"unlink"}, {"restore"}, {"cairn.load"}},
 	"cairn.loadchunk": {{"restore"}, {"cairn.load"}},
 	"cairn.replay":    {{"json.del"}, {"json.forget"}, {"json.mset"}, {"sort"}},
 	"cairn.transfer":  {{"restore"}, {"restore-asking"}},

@@ -61,6 +61,8 @@ const (
 	ErrNotAcked = "NOREPLICAS The write may or may not stand: fewer replicas than replication-acks asks for have acknowledged it in time."
 	// ErrLagging is ErrNotAcked without replication-acks. MIGRATE must recognize it as uncertain.
 	ErrLagging = ErrWriteUncertain + "an in-sync replica lags, and the Raft group has not removed it in time."
+	// ErrNotInSync is the timeout of CAIRN.WAITSYNC.
+	ErrNotInSync = "ERR an in-sync replica has neither caught up nor left the set in time"
 
 	// ErrSubscribed follows the name of a command that a RESP2 connection cannot use while it is
 	// subscribed.

@@ -125,8 +125,8 @@ func (s *session) dbsize(_ *route, args [][]byte) error {
 	return nil
 }
 
-// lastSave returns the time by which all shards had saved.
-func (s *session) lastSave(_ *route, args [][]byte) error {
+// minimumOfAll returns the least of the shards' numbers, such as the time by which all had saved.
+func (s *session) minimumOfAll(_ *route, args [][]byte) error {
 	replies, err := s.askAll(args)
 	if err == nil {
 		s.writeMinimum(replies)

@@ -56,7 +56,7 @@ func rules() []rule {
 	return []rule{
 		{anywhere, nil, `ping echo time lolwut command acl|cat acl|genpass acl|whoami client|getname
 			module|list ft.config|get function|list function|dump`},
-		{everywhere, (*session).lastSave, "lastsave"},
+		{everywhere, (*session).minimumOfAll, "lastsave cairn.waitsync"},
 		{everywhere, (*session).functionStats, "function|stats"},
 		{anywhere, (*session).configGet, "config|get"},
 		{anywhere, (*session).searchCursor, "ft.cursor"},

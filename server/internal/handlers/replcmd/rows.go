@@ -28,6 +28,9 @@ var replicationCommands = []*command.Command{
 		Group: "generic", Since: "7.2.0", Complexity: "O(1)", Summary: "Waits until all previous writes are synced to disk on this node and on replicas.",
 		Tips: []string{"request_policy:all_shards", "response_policy:agg_min"},
 		Args: []arg.Doc{arg.Integer("numlocal"), arg.Integer("numreplicas"), arg.Integer("timeout")}},
+	{Name: "cairn.waitsync", Arity: -1, Flags: command.Unlocked | command.AfterCommit | command.NoScript | command.NoMulti, Run: waitSync, Categories: []string{"connection"},
+		Group: "server", Since: "1.0.0", Complexity: "O(1)", Summary: "Internal: waits until this node and its in-sync replicas have synced all writes, or with PACE until they are close behind.",
+		Args: []arg.Doc{arg.Token("pace", "PACE").Opt()}},
 	{Name: "cairn.sync", Arity: 10, Flags: command.Admin | command.NoScript | command.Unlocked | command.NoMulti, Run: syncReplica,
 		Group: "server", Since: "1.0.0", Complexity: "O(N) where N is the amount of data that the replica is missing", Summary: "Streams the log to a replica. Used internally between nodes."},
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/cairndb/cairn/cluster/slotmap"
+	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/load"
 	"github.com/cairndb/cairn/engine/wake"
 	"github.com/cairndb/cairn/replication/backup/repo"
 	"github.com/cairndb/cairn/server/wire"
@@ -103,14 +104,16 @@ func (t liveTarget) flush(ctx context.Context, f shardFlush) error {
 	defer conn.CloseOnDone(ctx)()
 	if f.entire {
 		_, err = conn.Must("FLUSHALL")
-		return err
 	}
-	for slot := 0; slot < slotmap.Slots && err == nil; slot++ {
+	for slot := 0; slot < slotmap.Slots && err == nil && !f.entire; slot++ {
 		if f.slots.Has(uint16(slot)) {
 			_, err = conn.Must("CLUSTER", "FLUSHSLOT", strconv.Itoa(slot))
 		}
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	return load.AwaitDurable(conn) // the backup may have no key for this shard
 }
 
 // awaitClocks waits until this machine's clock is past the times of all acknowledged writes.

@@ -21,7 +21,8 @@ var errIncomplete = errors.New("stopped before the copy was complete")
 // Cutover ends the session. It returns nil only if the target has executed every write that the
 // source had acknowledged when Cutover was called, and a comparison has found no difference:
 //
-//  1. Ask each primary for its offset, and wait until the target has executed the stream up to it.
+//  1. Ask each primary for its offset, and wait until the target has executed the stream up to it,
+//     and has made that durable.
 //  2. Check that no slot has moved, no command has failed and no expiry has interfered.
 //  3. Compare. Replication continues meanwhile, so that keys that still change can be rechecked.
 //  4. Check that none of the copies has failed or restarted since step 1.
@@ -62,8 +63,10 @@ func (s *Session) cutover(ctx context.Context) error {
 	group, groupCtx := errgroup.WithContext(ctx)
 	for i, f := range s.followers {
 		group.Go(func() (err error) {
-			copies[i], err = f.catchUp(groupCtx, i)
-			return err
+			if copies[i], err = f.catchUp(groupCtx, i); err != nil {
+				return err
+			}
+			return f.loader.Load().awaitDurable(groupCtx)
 		})
 	}
 	if err := group.Wait(); err != nil {

@@ -81,6 +81,7 @@ type lane struct {
 	conns      map[string]*laneConn
 	movedSlots map[int]string // new owners of slots that have moved
 	rejected   []sentCommand  // commands to retry
+	pacer      pacer
 
 	// writing is held while a batch is written. The replies can arrive before the write returns.
 	writing  sync.Mutex
@@ -94,6 +95,7 @@ type lane struct {
 type laneConn struct {
 	*remote.Conn
 	loads   bool // the node supports loadValue
+	paces   bool // it is a cluster node that supports waitSyncCommand
 	selects int  // the number of pipelined SELECT commands
 
 	dialect   *Dialect   // the value of Loader.dialect that is in effect
@@ -229,7 +231,9 @@ func (n *lane) write(b *batch) {
 	if err == nil {
 		err = cmp.Or(n.assignConns(b), context.Cause(n.l.ctx)) // dialing can outlast the load
 	}
-	b.unsent = err
+	if b.unsent = err; err == nil {
+		n.pace(b)
+	}
 	n.writing.Lock()
 	defer n.writing.Unlock()
 	n.sent <- b // before writing, because large replies could block the node
@@ -511,6 +515,10 @@ func (n *lane) dial(addr string) (*laneConn, error) {
 		return nil, err
 	}
 	loads, err := supports(c.Conn, loadValue)
+	paces := false
+	if err == nil && loads && n.l.topology.Cluster {
+		paces, err = supports(c.Conn, waitSyncCommand)
+	}
 	if err == nil && n.l.imports != nil {
 		err = n.l.imports.join(c.Conn, addr)
 	}
@@ -519,7 +527,8 @@ func (n *lane) dial(addr string) (*laneConn, error) {
 		return nil, err
 	}
 	c.Timeout = 0
-	lc := &laneConn{Conn: c, loads: loads}
+	lc := &laneConn{Conn: c, loads: loads, paces: paces}
+	n.l.used.Store(addr, nil)
 	n.conns[addr] = lc
 	return lc, nil
 }

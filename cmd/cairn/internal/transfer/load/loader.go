@@ -11,7 +11,8 @@
 // A key is replaced whole or not at all (replace.go). A rollback file replaces only keys that have
 // not changed since (rollback.go).
 //
-// Success means that nothing was left out. The package prints nothing.
+// Success means that nothing was left out, and that the data is on disk (durable.go). The package
+// prints nothing.
 package load
 
 import (
@@ -73,6 +74,7 @@ type Loader struct {
 	lanes    []*lane            // one per primary, or valueLanes for a standalone node
 	parallel bool               // values are being sent to a standalone node on several lanes
 	callLane *lane              // for commands whose replies are needed; see call
+	used     sync.Map           // the addresses to which commands have been sent
 	budget   *semaphore.Weighted
 	wg       sync.WaitGroup
 
@@ -125,8 +127,8 @@ func (l *Loader) String() string {
 	return "the node at " + l.endpoint.Addr
 }
 
-// Load sends every command of a source, waits for all replies and closes the loader. It calls show
-// periodically with the number of commands loaded.
+// Load sends every command of a source, waits until they are durable and closes the loader. It
+// calls show periodically with the number of commands loaded.
 func (l *Loader) Load(source Records, show func(loaded int64)) (loaded, failed int64, err error) {
 	stopProgress := l.startProgress(show)
 	a := &applier{l: l}
@@ -140,7 +142,8 @@ func (l *Loader) Load(source Records, show func(loaded int64)) (loaded, failed i
 		err = l.awaitAll()
 	}
 	if err == nil {
-		err = l.checkImport(l.ctx)
+		unconfirmed := l.awaitDurable(l.ctx)
+		err = cmp.Or(l.checkImport(l.ctx), unconfirmed) // a failover explains both
 	}
 	err = cmp.Or(l.Close(err), l.restore.err())
 	stopProgress()

@@ -121,6 +121,7 @@ func (r *restorer) flush() error {
 	}
 	r.held, r.bytes = nil, 0
 	for d, writes := range groups {
+		r.l.used.Store(d.addr, nil)
 		err := withConn(r.l.ctx, r.l.endpoint, d.addr, func(conn *wire.Conn) error {
 			if d.db != 0 {
 				if _, err := conn.Must("SELECT", strconv.Itoa(d.db)); err != nil {
@@ -159,6 +160,7 @@ type restoreRun struct {
 	conn    *wire.Conn
 	pending []*heldWrite // sorted by slot
 	checked logPosition  // no pending key has changed between the fork and this position
+	pacer   pacer
 }
 
 func (r *restoreRun) run() error {
@@ -170,7 +172,13 @@ func (r *restoreRun) run() error {
 			}
 			r.checked = next
 		}
-		batch := r.nextBatch()
+		batch, bytes := r.nextBatch()
+		if r.pacer.due(bytes) {
+			v, err := r.conn.Do(paceRequest...)
+			if err = cmp.Or(err, paceError(v)); err != nil {
+				return err
+			}
+		}
 		end, err := r.restore(batch)
 		if err != nil {
 			return err
@@ -180,13 +188,13 @@ func (r *restoreRun) run() error {
 	return nil
 }
 
-// nextBatch returns the first pending writes. They have the same slot.
-func (r *restoreRun) nextBatch() []*heldWrite {
+// nextBatch returns the first pending writes, which have the same slot, and their size.
+func (r *restoreRun) nextBatch() ([]*heldWrite, int) {
 	n, bytes := 1, r.pending[0].bytes()
 	for n < min(len(r.pending), maxRestoreBatch) && r.pending[n].slot == r.pending[0].slot && bytes < maxRestoreBatchBytes {
 		n, bytes = n+1, bytes+r.pending[n].bytes()
 	}
-	return r.pending[:n]
+	return r.pending[:n], bytes
 }
 
 // restore runs the writes whose keys are unchanged. It returns the end of the log before them.
