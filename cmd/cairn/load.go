@@ -22,7 +22,7 @@ type loadCmd struct {
 	Demo         string   `placeholder:"SET" help:"Load a demo data set instead: packages (Debian's package index), gosource (the Go standard library's sources), or auto."`
 	Follow       string   `placeholder:"URL" env:"CAIRN_FOLLOW" help:"Copy a running Redis or Valkey (redis://user:password@host:port, rediss:// for TLS) and replicate its changes until Ctrl-C."`
 	Scan         bool     `help:"With --follow: copy the keys once with SCAN and DUMP, for a source that rejects replication."`
-	Replace      bool     `help:"With --follow: first delete all keys and functions of the target."`
+	Replace      bool     `help:"With --follow: first delete all keys and functions of the target. With --key: overwrite existing keys that contain the record's number, #{#}."`
 	Verify       bool     `help:"With --follow: compare all keys before reporting success, instead of a sample."`
 	Partial      bool     `help:"Accept records with an empty or repeated --key, records saved by --rejects, or a JSON Lines export without its last line. Load a corrupt or truncated RDB or compressed file as far as it can be read."`
 	Overwrite    bool     `help:"Restore all keys of a rollback file, even those that have changed since the rollback."`
@@ -43,7 +43,7 @@ type loadCmd struct {
 func (loadCmd) Help() string {
 	return `Commands are pipelined to the nodes that own their keys, in order for each key. The format is detected from the content. The keys of a data file replace existing ones, each whole or not at all; those of a rollback file replace only keys that have not changed since. Except with --key, the target expires nothing during the load. Any failed command, and any skipped data, makes the exit code 1.
 
-A table or a file of JSON documents needs --key, unless it has the columns key and value, as an export does. Without --key, the command lists the file's columns and suggests a key.
+A table or a file of JSON documents needs --key, unless it has the columns key and value, as an export does. Without --key, the command lists the file's columns and suggests a key. If a key contains #{#} and exists, nothing is loaded unless --replace is set.
 
 To migrate from a running Redis or Valkey, start with --follow, wait for "live", stop the application and press Ctrl-C. The command waits for the last writes of every primary and compares the two sides; exit code 0 means that the application can start on the target. A second Ctrl-C aborts. For a rediss:// source, --cacert adds a CA, and --cert with --cert-key is the client certificate.
 
@@ -95,8 +95,11 @@ func (c *loadCmd) Run(out *output, access *accessFlags) error {
 	if c.Follow != "" {
 		return c.migrate(out, settings)
 	}
-	if c.Scan || c.Replace || c.Verify {
-		return usageError("--scan, --replace and --verify require --follow")
+	switch {
+	case c.Scan || c.Verify:
+		return usageError("--scan and --verify require --follow")
+	case c.Replace && !c.wantsDataset():
+		return usageError("--replace requires --follow or --key")
 	}
 	return c.advise(out, settings, c.loadOnline(out, settings))
 }
@@ -191,6 +194,8 @@ func (c *loadCmd) load(out *output, l *load.Loader, in *input) error {
 	printIndented(out.stderr, in.left.Lines())
 	failed += in.left.Failed
 	switch {
+	case errors.Is(err, load.ErrNotRestored) && c.DryRun:
+		err = fmt.Errorf("%w (%d records would be loaded)", err, loaded)
 	case errors.Is(err, load.ErrNotRestored):
 		err = fmt.Errorf("%w (%d records were loaded)", err, loaded)
 	case err != nil && !c.DryRun:

@@ -83,6 +83,7 @@ func (f *datasetFlags) datasetOptions() (o load.DatasetOptions, err error) {
 func (c *loadCmd) openDataset(ctx context.Context, left *load.LeftOut) (d *load.Dataset, err error) {
 	o, err := c.datasetOptions()
 	if err == nil && c.Key != "" {
+		o.Replace = c.Replace
 		d, err = load.NewDataset(ctx, o, left)
 	}
 	if err != nil {

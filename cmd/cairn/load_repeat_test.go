@@ -52,6 +52,45 @@ func TestLoadCountsNewAndReplacedKeys(t *testing.T) {
 	}
 }
 
+func TestLoadKeepsNumberedKeys(t *testing.T) {
+	testnode.Parallel(t)
+	target := testnode.StartCairn(t)
+	load, node := loadInto(t, target), dial(t, target)
+	month := func(name string) string {
+		return saveData(t, name+".csv", "month,n\n"+strings.Repeat(name+",1\n", 3000))
+	}
+	january, february := month("january"), month("february")
+	expect := func(script, want string) {
+		t.Helper()
+		if got := strings.Join(strings.Fields(runScript(t, target, script)), " "); got != want {
+			t.Errorf("%s: got %s, want %s", script, got, want)
+		}
+	}
+
+	mustReply(t, node, "HSET", "sale:3000", "month", "old") // as the only key that is in the way
+	for _, flag := range []string{"--dry-run", "--index=sales", "--partial"} {
+		load(exitFailure, `"sale:3000" exists`, january, "--key", "sale:#{#}", flag)
+	}
+	load(exitFailure, `"sale:3000" exists`, saveData(t, "bad.csv", "month,n\n"+strings.Repeat("a,1\n", 2998)+"a,1,x\na,1\n"),
+		"--key", "sale:#{#}", "--rejects", filepath.Join(t.TempDir(), "rejects"))
+	expect("DBSIZE; FT._LIST", ":1 *[]")
+	load(exitOK, "2999 new, 1 replaced", january, "--key", "sale:#{#}", "--replace")
+	load(exitFailure, "pass --replace", february, "--key", "sale:#{#}")
+	if got := mustReply(t, node, "HGET", "sale:1", "month").Text; got != "january" {
+		t.Errorf("got a record of %s, want that of the first load", got)
+	}
+	load(exitOK, "3000 new", january, "--key", "#{month}:#{#}")
+	load(exitOK, "3000 new", february, "--key", "#{month}:#{#}")
+	load(exitFailure, "pass --replace", february, "--key", "#{month}:#{#}")
+
+	for range 2 { // its keys are names, not numbers
+		load(exitOK, "10 records loaded", "--demo", demoSet, "--limit", "10")
+	}
+	mustReply(t, node, "ACL", "SETUSER", "default", "-exists")
+	load(exitFailure, "NOPERM", february, "--key", "other:#{#}")
+	load(exitOK, "3000 keys loaded", february, "--key", "other:#{#}", "--replace")
+}
+
 func TestSuggestedKeysReplaceNothing(t *testing.T) {
 	testnode.Parallel(t)
 	target := testnode.StartCairn(t)

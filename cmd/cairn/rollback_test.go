@@ -87,10 +87,16 @@ func TestRollbackFilesKeepNewerWrites(t *testing.T) {
 		if err := os.Rename(base+suffix, renamed); err != nil {
 			t.Fatal(err)
 		}
-		code, _, stderr := runCommand("load", renamed, "--addr", b.Addr())
-		for _, key := range changed {
-			if code != exitFailure || strings.Count(stderr, "changed since the rollback: ") != len(changed) || !strings.Contains(stderr, strconv.Quote(key)) {
-				t.Errorf("got the exit code %d and\n%s\nwant 1 and a list of %q", code, stderr, changed)
+		for _, dryRun := range []bool{true, false} {
+			before := runScript(t, b, reads)
+			code, _, stderr := runCommand("load", renamed, "--addr", b.Addr(), fmt.Sprint("--dry-run=", dryRun))
+			for _, key := range changed {
+				if code != exitFailure || strings.Count(stderr, "changed since the rollback: ") != len(changed) || !strings.Contains(stderr, strconv.Quote(key)) {
+					t.Errorf("dry run %v: got the exit code %d and\n%s\nwant 1 and a list of %q", dryRun, code, stderr, changed)
+				}
+			}
+			if got := runScript(t, b, reads); dryRun && got != before {
+				t.Errorf("got\n%s\nafter a dry run, want\n%s", got, before)
 			}
 		}
 		if err := os.Rename(renamed, base+suffix); err != nil {

@@ -36,6 +36,7 @@ type importRequest struct {
 	Quote               textfile.Quoting
 	Encoding, Records   string
 	Null, Sheet, Member string
+	Replace             bool
 }
 
 func (req *importRequest) format() dataset.Options {
@@ -47,7 +48,7 @@ func (req *importRequest) format() dataset.Options {
 
 // open returns the dataset of an upload, which the caller must close.
 func (req *importRequest) open(ctx context.Context, u *upload, left *load.LeftOut) (d *load.Dataset, err error) {
-	o := load.DatasetOptions{Format: req.format(), Mapping: req.Options}
+	o := load.DatasetOptions{Format: req.format(), Mapping: req.Options, Replace: req.Replace}
 	if req.TTL != "" {
 		if o.TTL, err = load.ParseTTL(req.TTL); err != nil {
 			return nil, fmt.Errorf("--ttl %q: %w", req.TTL, err)
@@ -196,6 +197,9 @@ func (c *Console) planImport(ctx context.Context, s *session, req importRequest)
 		}
 		d.Close()
 		j.Title, j.Warning = "Import "+u.name, "Existing keys with the same names are replaced. This cannot be undone."
+		if !d.Overwrites() {
+			j.Warning = "If any of the numbered keys exists, nothing is imported."
+		}
 		j.Plan = fmt.Sprintf("Size      %s\nDatabase  0\nKeys      %s\nTTL       %s\nIndex     %s",
 			human.Bytes(u.size), req.Key, cmp.Or(req.TTL, "none"), cmp.Or(req.Index, "none"))
 		return nil

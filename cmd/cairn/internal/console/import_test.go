@@ -96,6 +96,14 @@ func TestSecondImport(t *testing.T) {
 		t.Errorf("got %+v", p)
 	}
 	v.imports(table, table.Key, done, "1 new, 1 replaced")
+
+	table.Key = "product:#{#}"
+	if p := mustPost[importPreview](v, "import/preview", table); !strings.Contains(p.Error, "--replace") {
+		t.Errorf("got %+v for numbered keys that exist", p)
+	}
+	v.imports(table, table.Key, failed, "nothing was imported")
+	table.Replace = true
+	v.imports(table, table.Key, done, "0 new, 2 replaced")
 }
 
 func zipOf(files map[string]string) string {

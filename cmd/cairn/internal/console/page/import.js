@@ -64,7 +64,8 @@ function optionsForm() {
     field('Language', input('language', 'such as german'), 'short')));
   return el('form', { class: 'card find options', onsubmit, oninput: () => refresh(typingPause) },
     field('Key', input('key'), 'grow'), field('Type', menu('as', { automatic: '', hash: 'hash', JSON: 'json', string: 'string' })),
-    field('TTL', input('ttl', 'none, or such as 7d'), 'short'), field('Search index', input('index', 'none'), 'short'), parts.start,
+    field('TTL', input('ttl', 'none, or such as 7d'), 'short'), field('Search index', input('index', 'none'), 'short'),
+    field('Numbered keys', menu('replace', { 'must be new': '', 'may exist': 'yes' })), parts.start,
     el('p', { class: 'soft small' }, "Each record becomes one key. #{name} is the value of a column, and #{#} is the record's number."), parts.format, parts.failure);
 }
 
@@ -94,11 +95,11 @@ async function choose(chosen) {
 }
 
 function request() {
-  const { separator, header, ...rest } = Object.fromEntries(new FormData(parts.form));
+  const { separator, header, replace, ...rest } = Object.fromEntries(new FormData(parts.form));
   if (!/^(none|[1-9]\d{0,8})?$/.test(header)) throw new Error('--header: expected a line number from 1, or none');
   return {
     ...rest, file, separator: separator ? separator.charCodeAt(0) : 0, header: header === 'none' ? noHeader : Number(header),
-    types: [...types].filter(([, type]) => type).map((pair) => pair.join('=')),
+    replace: !!replace, types: [...types].filter(([, type]) => type).map((pair) => pair.join('=')),
   };
 }
 

@@ -21,6 +21,8 @@ type DatasetOptions struct {
 	Format  dataset.Options
 	Mapping mapping.Options
 	TTL     time.Duration // 0 for none
+	// Replace allows keys that contain a record's number to overwrite existing ones.
+	Replace bool
 }
 
 // Dataset loads the records of ordinary files, such as CSV, as keys. Add the files, call
@@ -37,8 +39,9 @@ type Dataset struct {
 	options DatasetOptions
 	mapper  *mapping.Mapper
 	size    int64
-	rejects *rejects    // nil unless SaveRejects was called
-	counter *keyCounter // nil without a target
+	rejects *rejects     // nil unless SaveRejects was called
+	counter *keyCounter  // nil without a target
+	guard   *numberGuard // nil unless the keys must be checked
 	indexes []*indexCheck
 	stored  storedRecord
 }
@@ -74,7 +77,7 @@ func (d *Dataset) Index() []string { return d.mapper.Index() }
 var errSampled = errors.New("enough records were examined")
 
 // Examine checks the input and determines the types of its columns, before anything is written. A
-// pipe must be saved for the second pass, so it is read only as far as the mapping requires.
+// pipe must be saved for the second pass, so it is read only as far as the checks require.
 func (d *Dataset) Examine(show func(records int64)) error {
 	const sampleBytes = spoolMemory / 2
 	records, complete := int64(0), true
@@ -87,20 +90,29 @@ func (d *Dataset) Examine(show func(records int64)) error {
 			}
 			return nil
 		}
-		err := d.read(f, io.TeeReader(f.pipe, copied), reject, func(r *dataset.Record) error {
+		unreadable := func(r *dataset.Record, cause error) error {
+			d.mapper.SkipExamined()
+			return reject(r, cause)
+		}
+		var refused error // not caused by the file
+		err := d.read(f, io.TeeReader(f.pipe, copied), unreadable, func(r *dataset.Record) error {
 			if err := d.mapper.Examine(r); err != nil {
 				return d.mappingFailed(r, err, reject)
+			}
+			if refused = d.guard.check(d.mapper.ExaminedKey()); refused != nil {
+				return refused
 			}
 			if records++; records%4096 == 0 {
 				show(records)
 			}
-			if f.pipe != nil && (records >= mapping.SampleRecords || copied.n > sampleBytes && r.NotData == "") && !d.mapper.NeedsAll() {
+			sampled := records >= mapping.SampleRecords || copied.n > sampleBytes && r.NotData == ""
+			if f.pipe != nil && sampled && !d.mapper.NeedsAll() && d.guard == nil {
 				complete = false
 				return errSampled
 			}
 			return nil
 		})
-		if err := cmp.Or(copied.err, ignoreErr(err, errSampled)); err != nil {
+		if err := cmp.Or(refused, copied.err, ignoreErr(err, errSampled)); err != nil {
 			return err
 		}
 		if err := d.mapper.EndFile(); err != nil {
@@ -116,6 +128,9 @@ func (d *Dataset) Examine(show func(records int64)) error {
 	}
 	if records == 0 && firstRejected != nil {
 		return fmt.Errorf("all records are malformed, starting with %w", firstRejected)
+	}
+	if err := d.guard.wait(); err != nil {
+		return err
 	}
 	if show(records); complete {
 		d.size = records

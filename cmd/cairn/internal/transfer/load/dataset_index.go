@@ -11,11 +11,13 @@ import (
 )
 
 // ReadIndexes checks that the target is up, and passes its search indexes to a dataset. They
-// determine the types of the columns, so this precedes Examine.
+// determine the types of the columns, so this precedes Examine, which then also checks that
+// numbered keys are new.
 func (l *Loader) ReadIndexes(d *Dataset) error {
 	if err := l.checkUp(l.ctx); err != nil {
 		return err
 	}
+	d.guard = newNumberGuard(l, d)
 	// Examine can take longer than the target keeps an idle connection, so this one is not reused.
 	return withConn(l.ctx, l.endpoint, l.primary(0), func(conn *wire.Conn) error {
 		conn.Timeout = replyTimeout

@@ -72,7 +72,7 @@ func (d *Dataset) explainReload() {
 		}
 	}
 	o := d.options.Format
-	note(len(d.mapper.KeyFields()) == 0, "with another key prefix, because #{#} starts at 1 in each load")
+	note(d.mapper.Numbered(), "with another key prefix, because #{#} starts at 1 in each load")
 	note(o.Encoding != "", "without --encoding, because they are saved in UTF-8")
 	note(o.Header > 1, "without --header, because they start in line 1")
 	note(cmp.Or(o.Records, o.Sheet, o.Member) != "", "without --records, --sheet and --member")

@@ -201,7 +201,7 @@ func (l *Loader) exceedsBulkLen(args []string) bool {
 // enqueue adds a command to its lane.
 func (l *Loader) enqueue(c sentCommand) error {
 	if l.restore.wants(c.args) {
-		return l.restore.hold(c)
+		return l.restore.hold(c, 0)
 	}
 	i := 0
 	if l.topology.Cluster && c.slot >= 0 {

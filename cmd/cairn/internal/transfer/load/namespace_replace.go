@@ -17,7 +17,7 @@ import (
 
 // replaceCheck reads a whole source without writing, to find what its copy would fail on.
 type replaceCheck struct {
-	applier
+	dryApplier
 	allowed map[string]bool // the commands that the target does not deny
 }
 

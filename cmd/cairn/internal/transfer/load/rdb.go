@@ -29,11 +29,12 @@ type Snapshot struct {
 
 // openSnapshot checks the header of the RDB data in buffered, which reads from source.
 func openSnapshot(name string, source io.Reader, buffered *bufio.Reader, left *LeftOut) (Records, error) {
-	head, _ := buffered.Peek(len("REDIS0011")) // a short file yields fewer bytes
+	head, _ := buffered.Peek(len(unmarkedRollback)) // a short file yields fewer bytes
 	if _, err := rdb.OpenFile(bytes.NewReader(head), MaxArgument); err != nil {
 		return nil, fmt.Errorf("%s, %w", name, err)
 	}
 	left.Snapshot = true
+	left.detectRollbackSnapshot(head)
 	return func(yield func([]string) error) (err error) {
 		in := io.Reader(buffered)
 		if left.verifier != nil {
@@ -71,9 +72,6 @@ func (r *Snapshot) Keys(yield func([]string) error) error {
 		}
 		if err != nil {
 			return fmt.Errorf("%s, %w", r.Name, err)
-		}
-		if r.Left.fork != nil && r.File.RedisVersion+r.File.ValkeyVersion != "" {
-			r.Left.fork = nil // rollback files have neither field, so the name is a coincidence
 		}
 		if r.File.Rollback != "" {
 			r.Left.noteFork(forkInField, r.File.Rollback)

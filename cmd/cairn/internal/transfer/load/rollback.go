@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/cli/human"
 	"github.com/cairndb/cairn/server/wire"
@@ -38,7 +39,8 @@ const (
 	maxRereadBytes = 1 << 20
 )
 
-// logPosition is an offset in a history, and the prefix of the ID of a term that includes it.
+// logPosition is an offset in a history, and the prefix of the ID of a term that includes it. The
+// zero value is an unknown position.
 type logPosition struct {
 	offset int64
 	term   string
@@ -69,11 +71,28 @@ func (l *LeftOut) detectRollback(name string, in *bufio.Reader) {
 	}
 }
 
+// unmarkedRollback starts the RDB rollback files of 1.0.0-rc.1: a database follows the version. All
+// other files of Cairn, Redis and Valkey continue with an auxiliary field. The files of deletions
+// of that release are plain commands, which only their names identify.
+const unmarkedRollback = "REDIS0017\xfe"
+
+// detectRollbackSnapshot corrects the result of detectRollback by the first bytes of an RDB file.
+func (l *LeftOut) detectRollbackSnapshot(head []byte) {
+	const auxiliaryField = "\xfa"
+	switch {
+	case strings.HasSuffix(string(head), auxiliaryField):
+		l.fork = nil // the fields decide, whatever the name
+	case string(head) == unmarkedRollback && l.fork == nil:
+		l.fork = &logPosition{}
+	}
+}
+
 // restorer loads a rollback file.
 type restorer struct {
-	l     *Loader
-	held  []*heldWrite
-	bytes int
+	l      *Loader
+	dryRun bool // only check the keys
+	held   []*heldWrite
+	bytes  int
 	// The numbers of keys that were left out because they have changed, or may have.
 	changed, unverified int64
 }
@@ -82,6 +101,8 @@ type restorer struct {
 type heldWrite struct {
 	sentCommand
 	done bool // it has run, or never will
+	// counted is the number of commands for the key that a dry run has counted as loaded.
+	counted int64
 }
 
 func (w *heldWrite) key() string { return w.args[1] }
@@ -95,12 +116,13 @@ func (r *restorer) wants(args []string) bool {
 	return !isStagedPart
 }
 
-func (r *restorer) hold(c sentCommand) error {
+func (r *restorer) hold(c sentCommand, counted int64) error {
 	if idx := keysOf(c.args); len(idx) != 1 || idx[0] != 1 {
+		r.l.loaded.Add(-counted)
 		r.l.fail(c.args, "a rollback file has only commands for one key; --overwrite loads it as an ordinary file")
 		return nil
 	}
-	r.held = append(r.held, &heldWrite{sentCommand: c})
+	r.held = append(r.held, &heldWrite{sentCommand: c, counted: counted})
 	if r.bytes += c.bytes(); len(r.held) < maxHeldWrites && r.bytes < maxHeldWriteBytes {
 		return nil
 	}
@@ -152,7 +174,7 @@ func (r *restorer) err() error {
 }
 
 // ErrNotRestored reports that keys of a rollback file were left out to protect newer writes.
-var ErrNotRestored = errors.New("not all keys were restored")
+var ErrNotRestored = errors.New("not all keys can be restored")
 
 // restoreRun restores keys of one database on one node.
 type restoreRun struct {
@@ -164,6 +186,13 @@ type restoreRun struct {
 }
 
 func (r *restoreRun) run() error {
+	switch {
+	case r.checked == logPosition{}:
+		return r.leaveOutUnverified(r.pending, "this rollback file of 1.0.0-rc.1 needs its original name, FROM-TO-TERM.rdb")
+	case r.dryRun:
+		_, err := r.check(r.pending)
+		return err
+	}
 	for stale := true; len(r.pending) > 0; {
 		if stale {
 			next, err := r.check(r.pending)
@@ -298,6 +327,7 @@ func (r *restoreRun) leaveOut(w *heldWrite, why string) error {
 		text += fmt.Sprintf(" in database %d", w.db)
 	}
 	w.done = true
+	r.l.loaded.Add(-w.counted)
 	r.l.failed.Add(1)
 	r.l.report(text)
 	return r.unstage(w)
@@ -306,7 +336,7 @@ func (r *restoreRun) leaveOut(w *heldWrite, why string) error {
 // unstage deletes the earlier parts of a value that is not restored. If the node rejects that, they
 // expire.
 func (r *restoreRun) unstage(w *heldWrite) (err error) {
-	if w.args[0] == replaceCommand && len(w.args) > replaceHeader && w.args[2] != "0" {
+	if !r.dryRun && w.args[0] == replaceCommand && len(w.args) > replaceHeader && w.args[2] != "0" {
 		_, err = r.conn.Do("CAIRN.UNSTAGE", w.key(), w.args[2])
 	}
 	return err

@@ -53,6 +53,8 @@ type Mapper struct {
 	sampled  bool // the evidence may lack some records
 
 	examined, mapped int64
+	skipped          int64  // the malformed records before the one that is examined
+	key              []byte // see ExaminedKey
 	create           []string
 	notes            []string
 	buf              []byte
@@ -84,6 +86,13 @@ func New(o Options) (m *Mapper, err error) {
 // KeyFields returns the fields that the key's template refers to.
 func (m *Mapper) KeyFields() []string { return m.template.fields() }
 
+// Numbered reports whether the keys contain the number of their record.
+func (m *Mapper) Numbered() bool { return len(m.template.fields()) < len(m.template.parts) }
+
+// ExaminedKey returns the key of the last record that Examine has seen, or nil if it has none. The
+// key is valid until the next call of Examine.
+func (m *Mapper) ExaminedKey() []byte { return m.key }
+
 // As returns the type of the keys. It is known after the first call of Examine.
 func (m *Mapper) As() string { return m.as }
 
@@ -101,15 +110,17 @@ func (m *Mapper) Examine(r *dataset.Record) error {
 	if m.as == "" {
 		m.as = defaultAs(r)
 	}
-	if r.NotData != "" {
+	if m.key = nil; r.NotData != "" {
 		return nil
 	}
 	m.examined++
 	m.inFile, m.table = true, r.Table
 	m.profile.hasCells = m.profile.hasCells || slices.ContainsFunc(r.Fields, func(f dataset.Field) bool { return f.Kind == dataset.Cell })
 	m.sampled = m.sampled || !m.needsTypes()
-	key, complete, err := m.template.expand(m.buf[:0], r, m.examined)
-	m.buf = key
+	key, complete, err := m.template.expand(m.buf[:0], r, m.examined+m.skipped)
+	if m.buf = key; complete {
+		m.key = key
+	}
 	switch {
 	case err != nil, m.examined > SampleRecords && !m.needsTypes():
 		return err
@@ -187,6 +198,9 @@ func (m *Mapper) Notes() []string { return m.notes }
 
 // Index returns the FT.CREATE command that Prepare has derived, or nil.
 func (m *Mapper) Index() []string { return m.create }
+
+// SkipExamined is SkipNumber for the first pass.
+func (m *Mapper) SkipExamined() { m.skipped++ }
 
 // SkipNumber reserves the number of a malformed record, so that its correction shifts no keys.
 func (m *Mapper) SkipNumber() { m.mapped++ }
