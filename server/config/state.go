@@ -3,7 +3,6 @@ package config
 import (
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"os"
 	"slices"
@@ -245,11 +244,14 @@ func (s *state) read(path string) error {
 		return err
 	}
 	defer f.Close()
-	content, err := io.ReadAll(f)
+	content, err := readText(f)
 	if err != nil {
 		return err
 	}
-	s.text, s.exists = strings.TrimPrefix(string(content), stateHeader), true
+	if strings.TrimSpace(content) == "" { // a node writes at least the header
+		return errors.New("the file is empty, so its values are lost")
+	}
+	s.text, s.exists = strings.TrimPrefix(content, stateHeader), true
 	s.cluster, s.entries, err = parseState(s.text)
 	return err
 }
@@ -258,7 +260,10 @@ func (s *state) read(path string) error {
 func parseState(text string) (cluster string, entries map[*Directive]entry, err error) {
 	entries = map[*Directive]entry{}
 	for line := range strings.Lines(text) {
-		words, err := splitLine(strings.TrimSpace(line))
+		if line = strings.TrimSpace(line); line == "" || line[0] == '#' {
+			continue
+		}
+		words, err := splitLine(line)
 		if err == nil && len(words) == 2 && words[0] == "cluster" {
 			cluster = words[1]
 			continue

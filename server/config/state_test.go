@@ -79,9 +79,23 @@ func TestRoleAfterRestart(t *testing.T) {
 	}
 }
 
+func TestStateSavedByAnEditor(t *testing.T) {
+	t.Parallel()
+	const line = `replicaof 1 "h 1"`
+	for _, text := range []string{"\ufeff" + line, "# a note\r\n" + line + " \r\n\r\n", "# a note\r" + line + "\r"} {
+		dir := t.TempDir()
+		writeFile(t, filepath.Join(dir, StateFile), text)
+		c := loadNode(t, "", "--dir", dir)
+		if _, _, err := c.LoadState(vfs.Default); err != nil {
+			t.Errorf("%q: %v", text, err)
+		}
+		wantValues(t, c, map[string]string{"replicaof": "h 1"})
+	}
+}
+
 func TestMalformedStateIsRejected(t *testing.T) {
 	t.Parallel()
-	for _, text := range []string{"replicaof", "replicaof x \"h 1\"", "replicaof 0 h", "\x00\x00\x00"} {
+	for _, text := range []string{"replicaof", "replicaof x \"h 1\"", "replicaof 0 h", "\x00\x00\x00", "", "\r\n"} {
 		dir := t.TempDir()
 		writeFile(t, filepath.Join(dir, StateFile), text)
 		if _, _, err := loadNode(t, "", "--dir", dir).LoadState(vfs.Default); err == nil || !strings.Contains(err.Error(), StateFile) {
