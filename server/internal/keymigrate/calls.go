@@ -15,13 +15,14 @@ import (
 // because a new primary does not have the credentials that MIGRATE was given. The response is a
 // number unless the operation names another result.
 type request struct {
-	Op    string
-	Slot  uint16
-	Token uint64          `json:",omitempty"`
-	Names [][]byte        `json:",omitempty"`
-	Keys  []copiedKey     `json:",omitempty"`
-	To    slotmap.NodeID  `json:",omitempty"` // the future owner, if it is not the sender
-	Slots []slotmap.Range `json:",omitempty"`
+	Op     string
+	Slot   uint16
+	Token  uint64          `json:",omitempty"`
+	Names  [][]byte        `json:",omitempty"`
+	Keys   []copiedKey     `json:",omitempty"`
+	To     slotmap.NodeID  `json:",omitempty"` // the future owner, if it is not the sender
+	Slots  []slotmap.Range `json:",omitempty"`
+	Cursor uint64          `json:",omitempty"`
 }
 
 const (
@@ -35,6 +36,8 @@ const (
 	opReturn  = "return"  // to the source: take some keys back, and return whether none were left
 	opSend    = "send"    // to the source: migrate some keys, and return whether none were left
 	opFind    = "find"    // to any primary: return its number of keys in each of Slots
+	opYield   = "yield"   // to any primary: move some keys of an unassigned slot, and return a cursor
+	opGather  = "gather"  // to the sender of opYield: store keys, and return the names of the accepted
 )
 
 var errRequest = errors.New("invalid key migration request")
@@ -101,6 +104,10 @@ func (m *Manager) perform(from slotmap.NodeID, r *request) (any, error) {
 		return m.serveSend(from, r.Slot)
 	case opFind:
 		return m.findKeys(r.Slots)
+	case opYield:
+		return m.yieldKeys(from, r.Slot, r.Cursor)
+	case opGather:
+		return m.storeGathered(r)
 	}
 	return 0, errRequest
 }

@@ -13,7 +13,8 @@
 //     keys that it has in the slot are duplicated (duplicates.go).
 //  4. The slot changes owner only when the source has no keys, that fact is synced, and no
 //     duplicates remain (release.go). A migration that ends in any other way first moves the keys
-//     to the node that will own the slot (marks.go, relocate.go).
+//     to the node that will own the slot (marks.go, relocate.go), and so does the assignment of an
+//     unassigned slot (gather.go).
 //
 // Opening a slot, and 1, need every replica. The other waits continue without a failed replica once
 // the Raft group has excluded it from promotion (cluster.PromotableReplicas).

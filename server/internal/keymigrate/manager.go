@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/cairndb/cairn/cluster"
+	"github.com/cairndb/cairn/cluster/slotmap"
 )
 
 // Options configure a Manager.
@@ -37,6 +38,8 @@ type Manager struct {
 	slotsMu   sync.Mutex // acquired after slot locks, and before mu
 	outgoing  map[uint16]*outgoingSlot
 	fences    map[uint16]*fence
+	claims    map[*slotmap.Set]struct{} // see gather.go
+	yielding  map[uint16]bool
 	transfers uint64 // the number of the latest Transfer
 
 	mu      sync.Mutex
@@ -52,6 +55,7 @@ func New(o Options) *Manager {
 	m := &Manager{
 		o: o, max: max(1, o.Workers/2), erasing: make(chan struct{}, maxErasers),
 		outgoing: make(map[uint16]*outgoingSlot), fences: make(map[uint16]*fence),
+		claims: make(map[*slotmap.Set]struct{}), yielding: make(map[uint16]bool),
 	}
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	return m

@@ -16,13 +16,15 @@ import (
 
 var errKeysLeft = errors.New("it still holds keys for this hash slot; migrate them first")
 
-// A slot changes owner only if no other shard has keys in it. An unassigned slot with keys on
-// several shards goes to the one with the most, because redis-cli --cluster fix assigns it before
-// it moves the others. The methods in this file block, and the store must not be pinned.
+// A slot changes owner only if no other shard has keys in it. The methods in this file block, and
+// the store must not be pinned.
 
 // Assign implements SETSLOT NODE.
 func (m *Manager) Assign(slot uint16, to slotmap.NodeID) error {
 	view := m.o.Cluster.View()
+	if self := view.Self(); view.Owner(slot) == nil && to == self.ID && self.Primary == "" {
+		return m.claim(setOf(slot), func() error { return m.assign(slot, to) })
+	}
 	if err := m.checkAssign(view, slot, to); err != nil {
 		return err
 	}
@@ -54,7 +56,7 @@ func (m *Manager) checkAssign(view *cluster.View, slot uint16, to slotmap.NodeID
 	switch {
 	case next == nil || next.Primary != "": // Cluster.Assign rejects it
 	case owner == nil:
-		return m.checkUnassigned(setOf(slot), next)
+		return m.checkUnassigned(slot, next)
 	case target != nil && target.ID != to:
 		return m.leaveTarget(slot)
 	case target != nil:
@@ -70,12 +72,11 @@ func (m *Manager) checkAssign(view *cluster.View, slot uint16, to slotmap.NodeID
 
 // AddSlots implements ADDSLOTS.
 func (m *Manager) AddSlots(set *slotmap.Set) error {
-	if self := m.o.Cluster.View().Self(); self.Primary == "" {
-		if err := m.checkUnassigned(set, self); err != nil {
-			return err
-		}
+	add := func() error { return m.o.Cluster.AddSlots(set) }
+	if m.o.Cluster.View().Self().Primary != "" { // Cluster.AddSlots decides
+		return add()
 	}
-	return m.o.Cluster.AddSlots(set)
+	return m.claim(set, add)
 }
 
 // DelSlots implements DELSLOTS. If taking is set, this node is about to add the slots, as in the
@@ -94,33 +95,43 @@ func (m *Manager) DelSlots(set *slotmap.Set, taking bool) error {
 	return m.o.Cluster.DelSlots(set, taking)
 }
 
-// checkUnassigned returns an error if another primary has more keys than next in an unassigned
-// slot. Before the Raft group has formed, nodes claim their slots without knowing each other.
-func (m *Manager) checkUnassigned(set *slotmap.Set, next *cluster.Node) error {
-	if !m.o.Cluster.Formed() {
-		return nil
-	}
-	own, err := m.keysOn(next, set)
-	if err != nil {
+// checkUnassigned returns an error if a primary other than next has keys in an unassigned slot.
+func (m *Manager) checkUnassigned(slot uint16, next *cluster.Node) error {
+	holders, err := m.findHolders(setOf(slot), next.ID)
+	if err != nil || len(holders) == 0 {
 		return err
 	}
+	n := holders[0].node // a Rejection, because next may already own the slot
+	return cluster.Rejection(fmt.Sprintf("Node %s has keys in slot %d: run CLUSTER ADDSLOTS on the node with the most keys, "+
+		"which receives the others", n.Endpoint(n.Port == 0), slot))
+}
+
+// holder is a primary's share of an unassigned slot.
+type holder struct {
+	node *cluster.Node
+	slot uint16
+	keys int64
+}
+
+// findHolders returns the shares of all primaries but one. Before the Raft group has formed, nodes
+// claim their slots without knowing each other.
+func (m *Manager) findHolders(set *slotmap.Set, except slotmap.NodeID) (holders []holder, err error) {
+	if !m.o.Cluster.Formed() {
+		return nil, nil
+	}
 	for _, n := range m.o.Cluster.View().Nodes() {
-		if n.ID == next.ID || n.Primary != "" {
+		if n.ID == except || n.Primary != "" {
 			continue
 		}
 		found, err := m.keysOn(n, set)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		for _, slot := range slices.Sorted(maps.Keys(found)) {
-			if found[slot] > own[slot] {
-				return refuse("Node %s has keys in slot %d (%d, and the new owner has %d): run redis-cli --cluster fix, "+
-					"which assigns the slot to the node with the most keys and moves the others there",
-					n.Endpoint(n.Port == 0), slot, found[slot], own[slot])
-			}
+			holders = append(holders, holder{n, slot, found[slot]})
 		}
 	}
-	return nil
+	return holders, nil
 }
 
 // keysOn returns a primary's number of keys in each slot of a set. It retries while the node may

@@ -143,26 +143,32 @@ func (m *Manager) existing(slot uint16, names [][]byte) (found [][]byte, err err
 // copyKeys stores the keys r.Names on another node, under its fence r.Token.
 func (m *Manager) copyKeys(term context.Context, to *cluster.Node, r *request) error {
 	for names := r.Names; len(names) > 0; {
-		store := &request{Op: opStore, Slot: r.Slot, Token: r.Token}
-		err := m.withSlot(r.Slot, false, func(s *engine.Store, txn *engine.Txn) error {
-			for size := 0; len(names) > 0 && size < copyBytes; names = names[1:] {
-				k, err := dumpKey(txn, keyIn(s, r.Slot, names[0]))
-				if err != nil {
-					return err
-				} else if k != nil {
-					store.Keys, size = append(store.Keys, *k), size+len(k.Payload)
-				}
-			}
-			return nil
-		})
+		dumped, rest, err := m.dumpKeys(r.Slot, names)
 		if err == nil {
-			_, err = m.call(term, to, store)
+			_, err = m.call(term, to, &request{Op: opStore, Slot: r.Slot, Token: r.Token, Keys: dumped})
 		}
 		if err != nil {
 			return err
 		}
+		names = rest
 	}
 	return nil
+}
+
+// dumpKeys returns the keys for one request, and the names that it has not reached.
+func (m *Manager) dumpKeys(slot uint16, names [][]byte) (dumped []copiedKey, rest [][]byte, err error) {
+	err = m.withSlot(slot, false, func(s *engine.Store, txn *engine.Txn) error {
+		for size := 0; len(names) > 0 && size < copyBytes; names = names[1:] {
+			k, err := dumpKey(txn, keyIn(s, slot, names[0]))
+			if err != nil {
+				return err
+			} else if k != nil {
+				dumped, size = append(dumped, *k), size+len(k.Payload)
+			}
+		}
+		return nil
+	})
+	return dumped, names, err
 }
 
 // dumpKey returns nil if the key does not exist.
@@ -215,11 +221,16 @@ func (m *Manager) storeKeys(from slotmap.NodeID, r *request) error {
 	if err != nil || owns {
 		return err
 	}
-	_, end, err := m.slotOffset(r.Slot)
+	return m.syncSlot(term, r.Slot, cluster.AllReplicas)
+}
+
+// syncSlot waits until the writes to a slot are synced in this node's shard.
+func (m *Manager) syncSlot(term context.Context, slot uint16, scope cluster.ReplicaScope) error {
+	_, end, err := m.slotOffset(slot)
 	if err != nil {
 		return err
 	}
-	return m.syncShard(term, end, cluster.AllReplicas, stepTimeout/2)
+	return m.syncShard(term, end, scope, stepTimeout/2)
 }
 
 func restoreKey(txn *engine.Txn, k engine.Key, c copiedKey, replace bool) error {

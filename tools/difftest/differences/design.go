@@ -391,7 +391,7 @@ var replication = []Difference{
 	{
 		Name:     "SETSLOT on the target",
 		Commands: "cluster|setslot",
-		Cairn:    "`CLUSTER SETSLOT … NODE` and `ADDSLOTS` are rejected if another shard has keys in the slot (if it is unassigned, more keys than the new owner), or does not respond.",
+		Cairn:    "`CLUSTER SETSLOT … NODE` and `ADDSLOTS` are rejected if another shard has keys in the slot, or does not respond. If the slot is unassigned, the node with the most keys first receives them.",
 		Note:     "The remaining keys would become unreachable. For the same reason, `SETSLOT … STABLE` first returns the migrated keys.",
 	},
 	{

@@ -2,6 +2,8 @@ package sim
 
 import (
 	"strconv"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 )
@@ -136,31 +138,98 @@ func TestSlotStaysWithItsKeys(t *testing.T) {
 	})
 }
 
-// TestStrayKeyWinsNoSlot unassigns a slot that has keys on two shards.
-func TestStrayKeyWinsNoSlot(t *testing.T) {
+// splitSlot leaves slot 0 unassigned. Each of the first nodes has the given keys in it, whose value
+// is the node's name.
+func splitSlot(t *testing.T, nodes []*Node, shares ...[]string) {
+	owner := nodes[0]
+	for i, names := range shares {
+		n := nodes[i]
+		if n != owner {
+			eventually(t, n, "CLUSTER", "SETSLOT", "0", "IMPORTING", idOf(t, owner))
+		}
+		c := dial(t, n)
+		for _, name := range names {
+			if v, err := c.Pipeline([]string{"ASKING"}, []string{"SET", nameIn(0, name), n.String(), "EX", "10000"}); err != nil || v.IsError() {
+				t.Fatalf("got %v, %v", v, err)
+			}
+		}
+		do(t, n, "CLUSTER", "SETSLOT", "0", "STABLE")
+	}
+	do(t, owner, "CLUSTER", "DELSLOTS", "0")
+	time.Sleep(3 * time.Second)
+}
+
+func TestUnassignedSlotIsGathered(t *testing.T) {
+	skipVariant(t)
+	t.Parallel()
+	numbered := func(prefix string, count int) (names []string) {
+		for i := range count {
+			names = append(names, prefix+strconv.Itoa(i))
+		}
+		return names
+	}
+	for _, command := range []string{"ADDSLOTS", "SETSLOT"} {
+		t.Run(command, func(t *testing.T) {
+			Run(t, func(t *testing.T, s *Sim) {
+				nodes := formShards(t, s.StartNodes(3), 3)
+				next, other, third := nodes[0], nodes[1], nodes[2]
+				splitSlot(t, nodes, append(numbered("a", 1200), "both"), numbered("b", 1100), []string{"c", "both"})
+
+				const want = "has keys in slot 0"
+				wantErrorReply(t, other, want, "CLUSTER", "ADDSLOTS", "0")
+				for _, n := range nodes {
+					wantErrorReply(t, n, want, "CLUSTER", "SETSLOT", "0", "NODE", idOf(t, other))
+				}
+				args := []string{"CLUSTER", command, "0"}
+				if command == "SETSLOT" {
+					args = append(args, "NODE", idOf(t, next))
+					wantErrorReply(t, other, want, args...)
+				}
+				do(t, next, args...)
+				next.PowerOff()
+				next.Start()
+				awaitHealthy(t, nodes, 0)
+				for n, want := range map[*Node]string{next: "2302", other: "0", third: "1"} { // the other value of "both"
+					if got := do(t, n, "CLUSTER", "COUNTKEYSINSLOT", "0"); got != want {
+						t.Errorf("got %s keys on %v, want %s", got, n, want)
+					}
+				}
+				for name, from := range map[string]*Node{"a0": next, "both": next, "b0": other, "c": third} {
+					if got := do(t, next, "GET", nameIn(0, name)); got != from.String() || do(t, next, "PERSIST", nameIn(0, name)) != "1" {
+						t.Errorf("got %q for %s, want %v and a TTL", got, name, from)
+					}
+				}
+			})
+		})
+	}
+}
+
+func TestRivalClaimsLoseNoKeys(t *testing.T) {
 	skipVariant(t)
 	Run(t, func(t *testing.T, s *Sim) {
 		nodes := formShards(t, s.StartNodes(3), 3)
-		owner, other := nodes[0], nodes[1]
-		eventually(t, owner, "MSET", nameIn(0, "a"), "v", nameIn(0, "b"), "v")
-		do(t, other, "CLUSTER", "SETSLOT", "0", "IMPORTING", idOf(t, owner))
-		asking := []string{"ASKING"}
-		if v, err := dial(t, other).Pipeline(asking, []string{"SET", nameIn(0, "stray"), "v"}); err != nil || v.IsError() {
-			t.Fatalf("got %v, %v", v, err)
-		}
-		do(t, other, "CLUSTER", "SETSLOT", "0", "STABLE")
-		do(t, owner, "CLUSTER", "DELSLOTS", "0")
-		time.Sleep(3 * time.Second)
-
-		const want = "has keys in slot 0"
-		wantErrorReply(t, other, want, "CLUSTER", "ADDSLOTS", "0")
+		splitSlot(t, nodes, []string{"a"}, []string{"b"}, []string{"c"})
+		var claims sync.WaitGroup
+		var granted atomic.Bool
 		for _, n := range nodes {
-			wantErrorReply(t, n, want, "CLUSTER", "SETSLOT", "0", "NODE", idOf(t, other))
+			c := dial(t, n)
+			c.Timeout = time.Minute
+			claims.Go(func() {
+				if v, err := c.Do("CLUSTER", "ADDSLOTS", "0"); err == nil && !v.IsError() {
+					granted.Store(true)
+				}
+			})
 		}
-		do(t, owner, "CLUSTER", "ADDSLOTS", "0")
+		claims.Wait()
+		for _, n := range nodes {
+			if !granted.Load() {
+				v, err := n.Do("CLUSTER", "ADDSLOTS", "0")
+				granted.Store(err == nil && !v.IsError())
+			}
+		}
 		awaitHealthy(t, nodes, 0)
-		if got := do(t, owner, "EXISTS", nameIn(0, "a"), nameIn(0, "b")); got != "2" {
-			t.Errorf("got %s keys, want 2", got)
+		if got := do(t, ownerOfSlots(t, nodes, 0, 0), "EXISTS", nameIn(0, "a"), nameIn(0, "b"), nameIn(0, "c")); got != "3" {
+			t.Errorf("got %s keys, want 3", got)
 		}
 	})
 }
