@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"strings"
 	"time"
 
+	"github.com/cairndb/cairn/cluster/internal/peers"
 	"github.com/cairndb/cairn/cluster/internal/topology"
 	"github.com/cairndb/cairn/cluster/slotmap"
 	"github.com/cairndb/cairn/replication/backup"
@@ -89,19 +91,60 @@ const finalArchiveWait = time.Second
 // its text.
 var ErrUnarchived = errors.New("has log that the backup lacks")
 
-// whyUnarchived returns "" unless this node is a primary, and a restore needs log that it has not
-// archived yet. The log of a replica is also on its primary.
+// whyUnarchived returns "" unless a restore needs log that would be lost with this node's.
 func (r *storageReporter) whyUnarchived(ctx context.Context) string {
 	m := r.backup.Load()
-	if m == nil || r.table.View().Self().Primary != "" {
+	if m == nil {
 		return ""
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, finalArchiveWait, errors.New("the upload is not complete"))
 	defer cancel()
-	if err := m.AwaitFinal(ctx); err != nil {
+	var err error
+	if r.table.View().Self().Primary == "" {
+		err = m.AwaitFinal(ctx)
+	} else {
+		err = r.uploadForPrimary(ctx, m, math.MaxUint64)
+	}
+	if err != nil {
 		return err.Error()
 	}
 	return ""
+}
+
+// uploadForPrimary blocks until the archive has the log before end that the primary lacks.
+func (r *storageReporter) uploadForPrimary(ctx context.Context, m *backup.Manager, end uint64) error {
+	primary := r.table.View().Self().Primary
+	if primary == "" || !m.HoldsBefore(end) {
+		return nil
+	}
+	a := storageQuery{Lacks: true}.ask(ctx, r.calls.Call, primary)
+	switch {
+	case errors.Is(a.err, peers.ErrOtherNode): // it has asked this node before forgetting it
+		return nil
+	case a.err != nil:
+		return fmt.Errorf("its primary has not confirmed that it has that log: %w", a.err)
+	}
+	return m.AwaitUploaded(ctx, min(end, a.LacksBefore))
+}
+
+func (r *storageReporter) lacksBefore() uint64 {
+	if m := r.backup.Load(); m != nil {
+		return m.LacksBefore()
+	}
+	return 0
+}
+
+// ArchiveBeforeSync returns nil once this replica may replace its log, which has its primary's
+// history up to common.
+func (c *Cluster) ArchiveBeforeSync(ctx context.Context, common uint64) error {
+	m := c.storage.backup.Load()
+	if m == nil {
+		return nil
+	}
+	if err := c.storage.uploadForPrimary(ctx, m, common); err != nil {
+		return unarchivedError("this node", err.Error())
+	}
+	return nil
 }
 
 // unarchivedError returns ErrUnarchived with its remedy, or nil if why is empty.
@@ -113,12 +156,22 @@ func unarchivedError(node, why string) error {
 		"run cairn cluster remove --force, or CLUSTER RESET HARD on that node", node, ErrUnarchived, strings.ReplaceAll(why, "\n", "; "))
 }
 
-// confirmArchived returns an error if forgetting a running primary would end its archive early.
+// primaryIsLost reports whether a primary cannot be asked which log it lacks. Its replicas may then
+// leave only if they have no keys, or if the operator abandons the shard.
+func (m *membership) primaryIsLost(id slotmap.NodeID) bool {
+	n := m.table.View().Node(id)
+	return n == nil || n.Fail
+}
+
+// confirmArchived returns an error if the backup needs log that only a running node has.
 func (m *membership) confirmArchived(ctx context.Context, id slotmap.NodeID) error {
 	v := m.table.View()
 	n := v.Node(id)
 	// The Raft group keeps the shard of a primary with slots, which continues to archive.
-	if m.storage.backup.Load() == nil || n == nil || n.Myself || n.Fail || n.Primary != "" || len(n.Slots) > 0 {
+	if m.storage.backup.Load() == nil || n == nil || n.Myself || n.Fail || len(n.Slots) > 0 {
+		return nil
+	}
+	if n.Primary != "" && m.primaryIsLost(n.Primary) {
 		return nil
 	}
 	return unarchivedError("node "+string(id), storageQuery{Archive: true}.ask(ctx, m.storage.calls.Call, id).Unarchived)

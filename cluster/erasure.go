@@ -22,9 +22,21 @@ import (
 // to or, if that is empty, being reset. Otherwise it returns the state of the shard for which the
 // decision holds, or nil if it holds for any.
 func (m *membership) confirmErasure(ctx context.Context, to slotmap.NodeID, e policy.Erasure) (*epoch.Shard, error) {
+	s, err := m.confirmOtherCopy(ctx, to, e)
+	if err != nil {
+		return nil, err
+	}
+	if primary := m.table.View().Self().Primary; primary != "" && (primary == to || m.primaryIsLost(primary)) {
+		return s, nil
+	}
+	return s, unarchivedError("this node", m.storage.whyUnarchived(ctx))
+}
+
+// confirmOtherCopy is the part of confirmErasure that protects the keys.
+func (m *membership) confirmOtherCopy(ctx context.Context, to slotmap.NodeID, e policy.Erasure) (*epoch.Shard, error) {
 	rep, self := m.role.Replicator(), m.table.View().Self()
 	if rep == nil || self.Primary == "" {
-		return nil, unarchivedError("this node", m.storage.whyUnarchived(ctx))
+		return nil, nil
 	}
 	link := rep.Status().Link
 	ahead := link != nil && !link.Up && errors.Is(link.Err, replication.ErrPrimaryLostData)

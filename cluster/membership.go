@@ -107,7 +107,15 @@ func (m *membership) retire(ctx context.Context) error {
 
 // archivedForRetirement reports whether the archive has the log of this drained shard.
 func (m *membership) archivedForRetirement(ctx context.Context) bool {
-	why := m.storage.whyUnarchived(ctx)
+	why, view := m.storage.whyUnarchived(ctx), m.table.View()
+	for _, n := range view.Nodes() {
+		if why != "" || n.Primary != view.Self().ID {
+			continue
+		}
+		if err := m.confirmArchived(ctx, n.ID); err != nil {
+			why = err.Error()
+		}
+	}
 	if !m.awaitsArchive.Swap(why != "") && why != "" {
 		m.log.Warn("cluster: the drained shard's log is not archived yet; this node stays a primary until it is. "+
 			"To accept a gap in the backup, run cairn cluster remove --force", "err", why)

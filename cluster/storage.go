@@ -77,9 +77,11 @@ type storageQuery struct {
 	Offset uint64
 	// Sync asks the node to sync its log, because the sender is about to erase its own.
 	Sync bool `json:",omitempty"`
-	// Archive asks a primary to archive its log, because the sender is about to forget it. The
-	// report then has only Unarchived.
+	// Archive asks the node to archive its log, because the sender is about to forget or move it.
+	// The report then has only Unarchived.
 	Archive bool `json:",omitempty"`
+	// Lacks asks a primary for a report that has only LacksBefore.
+	Lacks bool `json:",omitempty"`
 }
 
 // storageReport is a node's state just after it has probed its disk.
@@ -96,6 +98,8 @@ type storageReport struct {
 	Electable, Current bool
 	// Unarchived is the reason why the backup lacks log that only the node can archive.
 	Unarchived string `json:",omitempty"`
+	// LacksBefore is the offset before which the backup may need log that the node lacks.
+	LacksBefore uint64 `json:",omitempty"`
 	// Copy is nil if the storage is unwritable.
 	Copy *copyReport `json:",omitempty"`
 }
@@ -157,6 +161,9 @@ func (r *storageReporter) serve(from slotmap.NodeID, request []byte) ([]byte, er
 	var q storageQuery
 	if err := json.Unmarshal(request, &q); err != nil {
 		return nil, err
+	}
+	if q.Lacks {
+		return json.Marshal(storageReport{LacksBefore: r.lacksBefore()})
 	}
 	rep, g := r.role.Replicator(), r.lease.Group()
 	if rep == nil || g == nil {

@@ -54,10 +54,10 @@ func (s *session) checkpoint(ctx context.Context) (*engine.Checkpoint, error) {
 	return c, err
 }
 
-// maxSyncedBacklog limits the unarchived log in a checkpoint. The backlog is unbounded while the
+// maxBacklogSegments limits the unarchived log in a checkpoint. The backlog is unbounded while the
 // storage is unreachable, and must not fill the replica's disk. The members that have the earlier
-// part upload it.
-const maxSyncedBacklog = 128 << 20
+// part keep it until it is archived; see Options.BeforeLogDiscard.
+const maxBacklogSegments = 2
 
 // createCheckpoint includes the unarchived log for a member of a shard. Any member may be promoted,
 // and must then continue the shard's archive without a gap.
@@ -66,7 +66,8 @@ func (s *session) createCheckpoint(ctx context.Context) (*engine.Checkpoint, err
 	if err != nil || s.hello.shard == "" {
 		return c, err
 	}
-	floor := max(s.store.RepairEnd(), c.Start.Offset-min(c.Start.Offset, maxSyncedBacklog))
+	backlog := maxBacklogSegments * uint64(s.m.o.LogSegmentBytes)
+	floor := max(s.store.RepairEnd(), c.Start.Offset-min(c.Start.Offset, backlog))
 	if err := c.IncludeUnarchived(floor); err != nil {
 		return nil, errors.Join(err, c.Close())
 	}

@@ -70,6 +70,11 @@ func lastTerm(store *engine.Store) string {
 // Every log rewind, slot repair and full sync starts with such a decision.
 func (c *linkConn) beforeDiscard(ctx context.Context, f fork) error {
 	m := c.l.m
+	if c.resync == nil { // otherwise the log is already gone
+		if err := m.beforeLogDiscard(ctx, f.at); err != nil {
+			return err
+		}
+	}
 	if from := c.discardsFrom(f); m.o.BeforeDiscard != nil && from < c.store.End() {
 		if err := m.o.BeforeDiscard(ctx, c.store, from); err != nil {
 			return err
@@ -77,6 +82,13 @@ func (c *linkConn) beforeDiscard(ctx context.Context, f fork) error {
 	}
 	m.ReleaseTail() // the sync may need the disk space
 	return nil
+}
+
+func (m *Manager) beforeLogDiscard(ctx context.Context, common engine.Offset) error {
+	if m.o.BeforeLogDiscard == nil {
+		return nil
+	}
+	return m.o.BeforeLogDiscard(ctx, common)
 }
 
 // discardsFrom returns the offset from which the log may have the only copy of a write.

@@ -66,6 +66,9 @@ type Options struct {
 	// which its primary lacks. s does not change during the call. Every attempt to sync calls it
 	// again, and an error fails the attempt. It may be nil.
 	BeforeDiscard func(ctx context.Context, s *engine.Store, from engine.Offset) error
+	// BeforeLogDiscard is called before a sync or a repair replaces this replica's log, which has the
+	// primary's history up to common. An error fails the attempt. It may be nil.
+	BeforeLogDiscard func(ctx context.Context, common engine.Offset) error
 	// Differs reports whether this node's data is known to differ from another member's. It may be
 	// nil.
 	Differs func() bool

@@ -84,6 +84,9 @@ func (m *Manager) repairStore(ctx context.Context, report func(done, total int64
 	if r.store.Resyncing() != nil {
 		return useSync.conflict()
 	}
+	if err := m.beforeLogDiscard(ctx, r.store.End()); err != nil {
+		return err
+	}
 	if err = blameCorruption(r.run(running)); isNoSpace(err) {
 		m.discardStaged(ctx)
 	} else if !errors.Is(err, ErrNoIntactCopy) {

@@ -65,6 +65,9 @@ type archiver struct {
 	lastFollow      time.Time
 	followRequested atomic.Bool
 	followedTerm    string // the term of the head that the last check found
+	// uploadBefore is the offset before which a member must upload its log; see AwaitUploaded.
+	uploadBefore atomic.Uint64
+	saved        savedProgress
 
 	// skew is the number of ms by which the storage's clock is ahead, or 0 if the difference is
 	// insignificant. Uploads update it.
@@ -141,12 +144,18 @@ func (a *archiver) wakeForPiece() {
 
 // round archives the log up to its current end.
 func (a *archiver) round(ctx context.Context) error {
-	role, store := a.m.o.Line.BackupRole(), a.m.o.Store()
+	promotions := a.m.needed.promotions.Load()
+	role, store := a.m.archiveRole(), a.m.o.Store()
+	demoted := role.Former != nil
 	if role.Line == "" {
 		a.detach()
-		if role.StandaloneReplica {
-			return a.m.stateDir.markReplica()
+	}
+	if demoted {
+		if err := a.m.stateDir.markReplica(); err != nil {
+			return err
 		}
+	}
+	if role.Line == "" {
 		return nil
 	}
 	drained := !role.ownsKeys()
@@ -175,7 +184,7 @@ func (a *archiver) round(ctx context.Context) error {
 		return err
 	}
 	end, began, wall := timedEnd(store.Log().End, a.m.now)
-	if role = a.m.o.Line.BackupRole(); !role.Archives || role.Line != a.line {
+	if role = a.m.archiveRole(); !role.Archives || role.Line != a.line {
 		return nil // the next round handles the change
 	}
 	if _, err := store.Log().Flush(); err != nil {
@@ -206,6 +215,10 @@ func (a *archiver) round(ctx context.Context) error {
 	archived := archivedTerm{line: a.line, node: role.Node, term: a.terms.Last()}
 	if a.found != nil {
 		archived.previous, archived.previousWall = a.found.Terms.Last(), a.found.Wall
+	}
+	if demoted {
+		a.wake() // to release the log
+		return a.m.clearNeeded(promotions)
 	}
 	a.m.conflicts.notify(archived)
 	a.merge(ctx, false)
@@ -479,10 +492,7 @@ func (m *Manager) waitArchive(ctx context.Context, enough func(*archived) bool) 
 		m.archive.wake()
 		select {
 		case <-ctx.Done():
-			if err := m.errs.last(); err != nil {
-				return fmt.Errorf("%w: %w", context.Cause(ctx), err)
-			}
-			return context.Cause(ctx)
+			return m.explain(ctx)
 		case <-changed:
 			interval := waitInterval
 			if !m.o.Line.BackupRole().Archives {
@@ -491,6 +501,14 @@ func (m *Manager) waitArchive(ctx context.Context, enough func(*archived) bool) 
 			_ = wake.Sleep(ctx, interval)
 		}
 	}
+}
+
+// explain returns the error for a wait that ctx has ended.
+func (m *Manager) explain(ctx context.Context) error {
+	if err := m.errs.last(); err != nil {
+		return fmt.Errorf("%w: %w", context.Cause(ctx), err)
+	}
+	return context.Cause(ctx)
 }
 
 // termAt returns the term of the record that starts at an offset.

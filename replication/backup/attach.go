@@ -18,6 +18,7 @@ func (m *Manager) Adopt(store *engine.Store) {
 	store.NoteBackup()
 	m.snapshots.abortIfReplaced(store)
 	a := &m.archive
+	a.uploadBefore.Store(0)
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for a.holdLog(store, store.Log().Start()) != nil { // the start has just advanced
@@ -87,6 +88,7 @@ func archiveStart(store *engine.Store, leadIn uint64) uint64 {
 // and upload what the primary lacks.
 func (a *archiver) followHead(ctx context.Context, store *engine.Store, role *Role) error {
 	log := store.Log()
+	before := a.uploadBefore.Load()
 	head, at, err := a.find(ctx, role.Line, log.Terms(), log.End())
 	if err != nil {
 		return err
@@ -98,8 +100,13 @@ func (a *archiver) followHead(ctx context.Context, store *engine.Store, role *Ro
 		if err := a.fillHoles(ctx, role, head.Holes, at); err != nil {
 			return err
 		}
+		// The primary may record this hole late, or in a term that this node does not know.
+		if err := a.fillHoles(ctx, role, []repo.Hole{{From: at, To: before}}, log.End()); err != nil {
+			return err
+		}
 		a.followedTerm = head.Terms.Last()
 	}
+	a.uploadBefore.CompareAndSwap(before, 0)
 	fresh := archived{source: store, at: at}
 	if head == nil {
 		fresh.source = nil
@@ -107,11 +114,13 @@ func (a *archiver) followHead(ctx context.Context, store *engine.Store, role *Ro
 	} else if n := len(head.Holes); n > 0 {
 		fresh.since = head.Holes[n-1].To
 	}
-	before, _ := a.state()
+	previous, _ := a.state()
 	a.progress(func(p *archived) { *p = fresh })
-	if before.source != fresh.source {
+	if previous.source != fresh.source {
 		a.m.snapshots.wake()
 	}
+	a.saveProgress()
+	at = max(at, min(before, log.End()))
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.holding == store && a.hold != nil {
@@ -169,7 +178,7 @@ func (a *archiver) advanceOverPieces(ctx context.Context, line, term string, at,
 
 // detach resets the archiver's state and releases the log hold.
 func (a *archiver) detach() {
-	a.store, a.line, a.archiving, a.small = nil, "", false, nil
+	a.store, a.line, a.archiving, a.small, a.saved = nil, "", false, nil, savedProgress{}
 	a.progress(func(p *archived) { *p = archived{} })
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -216,6 +225,7 @@ func (a *archiver) addHole(to uint64, why string) {
 // moveHold releases the log that is archived and not needed for a merge. If the hold had been
 // released, it is restored now that the storage accepts uploads again.
 func (a *archiver) moveHold() error {
+	a.saveProgress()
 	to := a.at
 	if len(a.small) > 0 {
 		to = min(to, a.small[0].From)

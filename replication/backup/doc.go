@@ -22,8 +22,8 @@
 //
 // Each shard is one line in the bucket, and a node's Line determines its share of the work. The
 // primary archives the log while it holds its lease, and one of its replicas takes the snapshots.
-// Every member has the log that the archive lacks, so that it can continue the archive once it is
-// promoted: a full sync includes that log, and a replica holds it.
+// Every member holds the log that the archive lacks, so that it can continue the archive once it is
+// promoted. A sync can omit the older part, which the other members then upload (discard.go).
 //
 // A named backup is consistent across shards: all primaries pause writes for a few milliseconds and
 // report their log offsets (CAIRN.CUT). A primary waits for running writes slot by slot, as a

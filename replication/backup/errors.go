@@ -86,7 +86,7 @@ const (
 	taskMerge          = "failed to merge log pieces"
 	taskCleanupRequest = "failed to reach the storage for cleanup"
 	taskOwners         = "failed to save slot ownership changes to disk"
-	taskNeeded         = "failed to record on disk that the shard has slots"
+	taskNeeded         = "failed to record on disk that restores need the log"
 	taskLocks          = "failed to renew object locks"
 	taskConflicts      = "failed to check for conflicting histories"
 )

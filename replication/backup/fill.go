@@ -8,21 +8,23 @@ import (
 	"github.com/cairndb/cairn/replication/backup/repo"
 )
 
-// A primary records a hole if it lacks log that the archive needs: it has resynced in place before
-// its promotion, its disk has filled, or its copy is corrupt. Another member may still have that
-// log, and then uploads it. The head keeps listing the hole, because restores rely on the pieces.
+// A primary records a hole if it lacks log that the archive needs: a sync before its promotion has
+// omitted it, its disk has filled, or its copy is corrupt. Another member may still have that log,
+// and then uploads it. The head keeps listing the hole, because restores rely on the pieces.
 
 // whyUnrestorable is the reason for a hole that keeps restores away from deltas without bases. It
 // is part of the format.
 const whyUnrestorable = "the node ran without backup-url after its log had lost records"
 
-// fillHoles uploads the missing pieces of the holes that end at or before archived, up to which
-// this node's history is that of the head.
+// fillHoles uploads the missing pieces of the holes that are in this node's log before archived, up
+// to which its history is that of the head. Other members may have the rest of a hole.
 func (a *archiver) fillHoles(ctx context.Context, role *Role, holes []repo.Hole, archived uint64) error {
 	for _, h := range holes {
-		inLog := h.From >= a.store.Log().Start() && h.To <= archived
+		if h.From, h.To = max(h.From, a.store.Log().Start()), min(h.To, archived); h.From >= h.To {
+			continue
+		}
 		restorable := h.Why != whyUnrestorable && h.From >= a.store.RepairEnd() && !a.store.HasUnrestorableDeltas(h.From)
-		if !inLog || !restorable {
+		if !restorable {
 			continue
 		}
 		if err := a.fill(ctx, role, h); err != nil && !errors.Is(err, wal.ErrDropped) && !errors.Is(err, wal.ErrCorrupt) {

@@ -3,16 +3,20 @@ package backup
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 )
 
 // A node that leaves its line discards the line's log. A restore needs that log up to the loss of
 // the line's last slot, and nothing of a line that has never had one, such as that of a new node.
 
-// neededFile names the last line of this node that has owned slots.
+// neededFile names the last line of this node that has owned slots. A standalone replica removes
+// it once that line is complete.
 const neededFile = "needed"
 
 // neededLine caches neededFile.
 type neededLine struct {
+	promotions atomic.Uint64 // calls of NotePrimary
+
 	mu    sync.Mutex
 	line  string
 	saved bool
@@ -29,6 +33,18 @@ func (m *Manager) markNeeded(line string) error {
 	err := m.stateDir.write(neededFile, line)
 	n.line, n.saved = line, err == nil
 	return err
+}
+
+// clearNeeded undoes markNeeded, unless the node has been promoted since promotions was read.
+func (m *Manager) clearNeeded(promotions uint64) error {
+	n := &m.needed
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.promotions.Load() != promotions {
+		return nil
+	}
+	n.line, n.saved = "", false
+	return m.stateDir.remove(neededFile)
 }
 
 // isNeeded reports whether restores may need a line's log.

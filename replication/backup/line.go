@@ -24,8 +24,8 @@ type Role struct {
 	Lines []string
 	// Reason explains why Line is empty, if an operator can fix it.
 	Reason string
-	// StandaloneReplica indicates a replica outside a cluster, which has no line.
-	StandaloneReplica bool
+	// Former is set for a replica outside a cluster, which has no line. It is its role as a primary.
+	Former *Role
 	// Archives indicates that the node is the line's primary and archives the log. The other
 	// members retain their log as far back as the archive needs, in case they are promoted.
 	Archives bool

@@ -119,7 +119,7 @@ func NewStandalone(fs vfs.FS, dir string, following func() bool) (*Standalone, e
 // BackupRole implements Line.
 func (a *Standalone) BackupRole() Role {
 	if a.following() {
-		return Role{StandaloneReplica: true}
+		return Role{Former: &a.role}
 	}
 	return a.role
 }

@@ -1,6 +1,12 @@
 package node
 
 import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/replication/backup"
 )
 
@@ -23,9 +29,36 @@ func (n *Node) StartBackup() error {
 		return err
 	}
 	n.Backup.Adopt(n.Store)
+	n.notePrimaryForBackup()
 	n.Healer.AttachBackup(n.Backup.BlockedByCorruption)
 	if n.Cluster != nil {
 		n.Cluster.AttachBackup(n.Backup)
+	}
+	return nil
+}
+
+func (n *Node) notePrimaryForBackup() {
+	if n.Backup != nil && n.Cluster == nil {
+		n.Backup.NotePrimary()
+	}
+}
+
+// discardWait is how long one attempt to sync waits for the upload, which continues afterwards.
+const discardWait = 5 * time.Second
+
+// archiveBeforeDiscard implements replication.Options.BeforeLogDiscard.
+func (n *Node) archiveBeforeDiscard(ctx context.Context, common engine.Offset) error {
+	ctx, cancel := context.WithTimeoutCause(ctx, discardWait, errors.New("the upload is not complete"))
+	defer cancel()
+	if n.Cluster != nil {
+		return n.Cluster.ArchiveBeforeSync(ctx, common)
+	}
+	if n.Backup == nil {
+		return nil
+	}
+	if err := n.Backup.AwaitFormerLine(ctx); err != nil {
+		return fmt.Errorf("this former primary has log that the backup lacks (%w), and syncs once that is archived. "+
+			"To accept a gap in the backup, run CONFIG SET backup-max-held 1 until it has synced", err)
 	}
 	return nil
 }

@@ -57,6 +57,7 @@ func newReplication(n *Node) *Replication {
 		SamePrimary: samePrimary, Members: members, AckNote: n.Search.ReportUses, OnAckNote: n.Search.UsesReported,
 		OnSetAside: onSetAside, BeforeSync: beforeSync, Differs: func() bool { return n.Healer.Differs() },
 		OnCompared: func(equal, different []uint16) { n.Healer.Compared(equal, different) }, BeforeDiscard: n.Rollbacks.Save,
+		BeforeLogDiscard: n.archiveBeforeDiscard,
 	}, r.settings())
 	if n.Cluster == nil {
 		n.Hub.Forward = r.forward
@@ -157,6 +158,7 @@ func (r *Replication) Promote() error {
 	}
 	if followed {
 		r.Promotions.Add(1)
+		r.node.notePrimaryForBackup()
 	}
 	if !r.loggedPrimary.Swap(true) || followed { // a cluster primary gets this call with each new epoch
 		notice.Log(r.node.Logger, "this node is now a primary")

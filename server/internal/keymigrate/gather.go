@@ -12,8 +12,8 @@ import (
 )
 
 // An unassigned slot can have keys on several shards. The node that claims it first gathers them.
-// No client can write to the slot meanwhile, so an interrupted move leaves only equal copies. A node
-// never yields keys of a slot while it claims that slot, or two rivals could delete both copies.
+// No client can write to the slot meanwhile, so an interrupted move leaves only equal copies. A
+// node never yields keys of a slot that it is claiming, or two rivals could delete both copies.
 
 var errClaimed = errors.New("another node is claiming the slot")
 

@@ -45,9 +45,14 @@ func (b *backupStorage) disconnect() {
 
 func (b *backupStorage) reconnect() { b.check(os.Remove(b.dir), os.Rename(b.dir+".gone", b.dir)) }
 
-func (b *backupStorage) holes() (holes []repo.Hole) {
+func (b *backupStorage) open() bucket.Bucket {
 	opened, err := bucket.Open("file://"+b.dir, bucket.Options{})
 	b.check(err)
+	return opened
+}
+
+func (b *backupStorage) holes() (holes []repo.Hole) {
+	opened := b.open()
 	l, err := repo.Load(b.t.Context(), opened)
 	b.check(err)
 	for _, head := range l.Heads {
@@ -124,6 +129,19 @@ func TestEmptiedPrimaryWaitsForItsArchive(t *testing.T) {
 	})
 }
 
+// removeNode runs cairn cluster remove.
+func removeNode(t *testing.T, s *Sim, seed, n *Node, force bool) error {
+	o := &lifecycle.Operator{
+		Seed: seed.Addr(), Access: wire.Access{Dialer: s.Dial}, Timeout: 10 * time.Second, Wait: 40 * time.Second, Force: force, Logf: s.Logf,
+	}
+	defer o.Close()
+	plan, err := o.Remove(t.Context(), lifecycle.Removal{Nodes: []string{n.Addr()}})
+	if err != nil {
+		return err
+	}
+	return o.Execute(t.Context(), plan)
+}
+
 func TestCommandsKeepUnarchivedLog(t *testing.T) {
 	skipVariant(t)
 	Run(t, func(t *testing.T, s *Sim) {
@@ -139,21 +157,10 @@ func TestCommandsKeepUnarchivedLog(t *testing.T) {
 		wantErrorReply(t, nodes[0], want, "CLUSTER", "FORGET", idOf(t, drained))
 		do(t, unused, "CLUSTER", "REPLICATE", idOf(t, nodes[0])) // no restore needs its log
 
-		remove := func(force bool) error {
-			o := &lifecycle.Operator{
-				Seed: nodes[0].Addr(), Access: wire.Access{Dialer: s.Dial}, Timeout: 10 * time.Second, Wait: 40 * time.Second, Force: force, Logf: s.Logf,
-			}
-			defer o.Close()
-			plan, err := o.Remove(t.Context(), lifecycle.Removal{Nodes: []string{drained.Addr()}})
-			if err != nil {
-				return err
-			}
-			return o.Execute(t.Context(), plan)
-		}
-		if err := remove(false); err == nil || !strings.Contains(err.Error(), want) {
+		if err := removeNode(t, s, nodes[0], drained, false); err == nil || !strings.Contains(err.Error(), want) {
 			t.Fatalf("got %v, want an error with %q", err, want)
 		}
-		if err := remove(true); err != nil {
+		if err := removeNode(t, s, nodes[0], drained, true); err != nil {
 			t.Fatal(err)
 		}
 	})

@@ -7,7 +7,7 @@ import (
 	"github.com/cairndb/cairn/cluster"
 )
 
-// forget makes one node forget another. It rejects that while the other is a drained primary with
+// forget makes one node forget another. It rejects that while the other has the only copy of
 // log that the backup lacks. If the storage is failing, Force abandons that log.
 func (o *Operator) forget(ctx context.Context, on, n *node) error {
 	err := o.send(ctx, on.state.Addr, "CLUSTER", "FORGET", n.ID)
