@@ -51,7 +51,7 @@ func (g *Group) answer(ctx context.Context, k kind, body []byte) []byte {
 	case callBallot:
 		return g.answerBallot(d)
 	case callClaim:
-		return g.answerClaim()
+		return g.answerState()
 	}
 	return nil
 }
@@ -184,7 +184,7 @@ func (g *Group) answerRenew(d *decoder) []byte {
 	if p.Granted {
 		b[0] = answerDone
 	}
-	return binary.AppendUvarint(b, p.Index)
+	return binary.AppendUvarint(binary.AppendUvarint(b, p.Index), uint64(p.Limit))
 }
 
 // renew handles a renewal as a voter, including this node's own renewals.
@@ -193,10 +193,11 @@ func (g *Group) renew(r Renewal) Promise {
 	if m == nil || r.Generation < g.latestGeneration(r.Cluster) || g.disputes(m, r.table) {
 		return Promise{}
 	}
-	if now := g.o.Clock.Now(); g.mayPromise(now, r.Lease) {
-		return m.renew(now, r)
+	now := g.o.Clock.Now()
+	if limit := g.promiseLimit(now, r.Lease); limit < r.Lease {
+		return Promise{Limit: limit} // a holder of 1.0.0-rc.1 would not notice a shorter promise
 	}
-	return Promise{}
+	return m.renew(now, r)
 }
 
 func (g *Group) answerAgree(d *decoder) []byte {

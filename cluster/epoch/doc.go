@@ -54,7 +54,9 @@
 //
 // A member verifies all its files when it opens them, and then reads only from memory (verified.go,
 // watermark.go). If they are corrupt, the node sets them aside and rejoins as a new voter
-// (resume.go). Nodes also compare digests of their tables (audit.go).
+// (resume.go). Nodes also compare digests of their tables (audit.go). Files from a disk snapshot
+// are intact but outdated, so a restarted voter asks the others what it may have forgotten
+// (recall.go).
 //
 // # Leases
 //

@@ -316,7 +316,7 @@ func TestGenerationAdoptsOnlyItsOwnTable(t *testing.T) {
 		c := newCluster(t, 1, 1)
 		g, id := c.nodes[0].get(), identity{cluster: sid(9), generation: 1, incarnation: 1}
 		g.memberMu.Lock()
-		err := g.enter(id)
+		err := g.enter(id, false)
 		g.memberMu.Unlock()
 		if err != nil {
 			t.Fatal(err)

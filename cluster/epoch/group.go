@@ -292,9 +292,10 @@ func (g *Group) activeMember() *member {
 	return m
 }
 
-// enter makes this node a member with the given identity, whose directory may already exist. The
-// caller must hold g.memberMu unless g is not yet shared.
-func (g *Group) enter(id identity) error {
+// enter makes this node a member with the given identity, whose directory may already exist.
+// resumed is set if an earlier run has used that directory. The caller must hold g.memberMu unless
+// g is not yet shared.
+func (g *Group) enter(id identity, resumed bool) error {
 	if err := g.leaveMember(); err != nil {
 		return err
 	}
@@ -325,6 +326,9 @@ func (g *Group) enter(id identity) error {
 	if g.tableLost {
 		m.skipReplay()
 	}
+	if resumed { // leaves time for an election before the quiet period ends
+		m.recall = newRecall(m.voter.QuietLeft(g.o.Clock.Now()) - electionWait*m.config.ElectionTimeout)
+	}
 	if err := m.start(&g.o, g.wake, g.committedIn(id)); err != nil {
 		return errors.Join(err, m.close())
 	}
@@ -332,6 +336,9 @@ func (g *Group) enter(id identity) error {
 	closed := g.mu.closed
 	if !closed {
 		g.mu.member = m
+		if resumed {
+			g.wg.Go(func() { g.recallState(m) })
+		}
 	}
 	g.mu.Unlock()
 	if closed {
@@ -380,7 +387,7 @@ func (g *Group) becomeMember(cluster slotmap.NodeID, generation uint64) (uint64,
 		return m.id.incarnation, nil
 	}
 	id := identity{cluster: cluster, generation: generation, incarnation: rand.Uint64()}
-	if err := g.enter(id); err != nil {
+	if err := g.enter(id, false); err != nil {
 		return 0, err
 	}
 	if m := g.member(); m != nil && generation > 0 {

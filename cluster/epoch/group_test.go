@@ -519,7 +519,7 @@ func (c *cluster) createEmptyGroup(n *testNode) {
 	c.eventually("gossip has discovered all nodes", func() bool { return len(g.view.Load().Nodes) == len(c.nodes) })
 	id := identity{cluster: slotmap.NodeID(strings.Repeat("0", 39) + "1"), incarnation: 7}
 	g.memberMu.Lock()
-	err := g.enter(id)
+	err := g.enter(id, false)
 	g.memberMu.Unlock()
 	if err == nil {
 		err = g.member().bootstrap(g.gather(c.t.Context(), id, 0))

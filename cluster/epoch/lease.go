@@ -1,6 +1,7 @@
 package epoch
 
 import (
+	"cmp"
 	"maps"
 	"math"
 	"slices"
@@ -34,6 +35,9 @@ type Promise struct {
 	// Index is the last index in the voter's log. The promise counts once the holder's table has
 	// reached it.
 	Index uint64
+	// Limit, if not 0, is the longest lease that the voter can promise, which is shorter than the
+	// Renewal's. A granted promise then lasts only that long.
+	Limit time.Duration
 }
 
 // serveTenths is the fraction of a lease, in tenths, during which its holder serves. Voters wait
@@ -54,7 +58,7 @@ type Holder struct {
 	lease   time.Duration
 	session uint64
 	round   uint64
-	expires map[uint64]time.Duration // when the lease from each recent round would expire
+	rounds  map[uint64]round // the recent ones
 	table   *Table
 	shard   *Shard // nil if there is no lease to hold
 	acks    map[slotmap.NodeID]*ack
@@ -66,6 +70,14 @@ type Holder struct {
 	// lost is set if this node has lost its data. It then holds no lease while its shard has other
 	// members, which may have the data, or has slots, unless servesAlone is set.
 	lost, servesAlone bool
+}
+
+// round is the start of a round of renewals, and the duration that they request.
+type round struct{ began, lease time.Duration }
+
+// expires returns the end of the lease that a promise with the given Limit supports.
+func (r round) expires(limit time.Duration) time.Duration {
+	return r.began + min(r.lease, cmp.Or(limit, r.lease))*serveTenths/10
 }
 
 // ack records one voter's promises. until is the expiry time of the last renewal that counts. next
@@ -103,7 +115,7 @@ func (h *Holder) awaitsData(t *Table, s *Shard) bool {
 }
 
 func (h *Holder) drop() {
-	h.expires = make(map[uint64]time.Duration)
+	h.rounds = make(map[uint64]round)
 	h.acks = make(map[slotmap.NodeID]*ack)
 	h.until = 0
 }
@@ -114,9 +126,9 @@ func (h *Holder) Begin(now time.Duration) (Renewal, bool) {
 	if h.shard == nil {
 		return Renewal{}, false
 	}
-	maps.DeleteFunc(h.expires, func(_ uint64, at time.Duration) bool { return at < now })
+	maps.DeleteFunc(h.rounds, func(_ uint64, r round) bool { return r.expires(0) < now })
 	h.round++
-	h.expires[h.round] = now + h.lease*serveTenths/10
+	h.rounds[h.round] = round{began: now, lease: h.lease}
 	return h.renewal(), true
 }
 
@@ -129,7 +141,7 @@ func (h *Holder) renewal() Renewal {
 
 // Answered records a voter's promise for a round. Late, duplicate and lost responses are harmless.
 func (h *Holder) Answered(voter slotmap.NodeID, round uint64, p Promise) {
-	expires, ok := h.expires[round]
+	r, ok := h.rounds[round]
 	if !ok || !p.Granted {
 		return
 	}
@@ -138,7 +150,7 @@ func (h *Holder) Answered(voter slotmap.NodeID, round uint64, p Promise) {
 		a = &ack{}
 		h.acks[voter] = a
 	}
-	if expires > a.next || a.index == 0 {
+	if expires := r.expires(p.Limit); expires > a.next || a.index == 0 {
 		a.next, a.index = expires, p.Index
 	}
 	h.extend()

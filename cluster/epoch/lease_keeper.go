@@ -1,6 +1,7 @@
 package epoch
 
 import (
+	"cmp"
 	"context"
 	"math/rand/v2"
 	"sync"
@@ -26,11 +27,14 @@ type leaseKeeper struct {
 	surveying                     bool
 	// slow holds the renewal timeouts of the voters that need more than the default. See adapt.
 	slow map[slotmap.NodeID]time.Duration
+	// limits holds the Promise.Limit of the voters whose last promise had one.
+	limits map[slotmap.NodeID]time.Duration
 }
 
 func newLeaseKeeper(g *Group) *leaseKeeper {
 	k := &leaseKeeper{g: g, renewNow: make(chan struct{}, 1), holder: NewHolder(g.o.Self, g.Lease(), rand.Uint64())}
 	k.surveyNow, k.slow = make(chan struct{}, 1), make(map[slotmap.NodeID]time.Duration)
+	k.limits = make(map[slotmap.NodeID]time.Duration)
 	if s := g.Table().ShardOf(g.o.Self); s != nil {
 		k.heldEpoch, k.returningUntil = s.Epoch, g.o.Clock.Now()+g.Lease()
 	}
@@ -261,32 +265,58 @@ const firstRenewInterval = 10 * time.Millisecond
 
 // interval returns the time until the next renewal. Without a lease it starts short and backs off.
 func (k *leaseKeeper) interval(now time.Duration, tries int) time.Duration {
-	if now < k.holder.Until() {
-		return k.g.Lease() / 3
+	lease := k.g.Lease()
+	for _, v := range k.holder.table.Voters {
+		lease = min(lease, cmp.Or(k.limits[v], lease))
 	}
-	return min(max(k.g.Lease()/20, firstRenewInterval), firstRenewInterval<<min(tries, 10))
+	if now < k.holder.Until() {
+		return lease / 3
+	}
+	return min(max(lease/20, firstRenewInterval), firstRenewInterval<<min(tries, 10))
 }
 
 func (k *leaseKeeper) send(wg *sync.WaitGroup, voters []slotmap.NodeID, r Renewal) {
 	for _, v := range voters {
 		wg.Go(func() {
-			var p Promise
-			if v == k.g.o.Self {
-				p = k.g.renew(r)
-			} else {
-				p = k.ask(v, r)
-			}
+			p := k.negotiate(v, r)
 			k.mu.Lock()
+			shortened := k.noteLimit(v, p)
 			prevUntil := k.holder.Until()
 			k.holder.Answered(v, r.Round, p)
 			got := k.holder.Until()
 			k.publish()
 			k.mu.Unlock()
-			if prevUntil == 0 && got > 0 {
+			if prevUntil == 0 && got > 0 || shortened {
 				k.renew() // the interval has changed
 			}
 		})
 	}
+}
+
+// negotiate requests a promise, or a shorter one if the voter cannot save the duration.
+func (k *leaseKeeper) negotiate(voter slotmap.NodeID, r Renewal) Promise {
+	p := k.ask(voter, r)
+	if p.Limit == 0 {
+		return p
+	}
+	r.Lease = p.Limit
+	p = k.ask(voter, r)
+	p.Limit = r.Lease
+	return p
+}
+
+// noteLimit records the limit of a promise, and reports whether renewals must become more frequent.
+// The caller must hold k.mu.
+func (k *leaseKeeper) noteLimit(voter slotmap.NodeID, p Promise) (shortened bool) {
+	if !p.Granted {
+		return false
+	}
+	was := k.limits[voter]
+	if delete(k.limits, voter); p.Limit == 0 {
+		return false
+	}
+	k.limits[voter] = p.Limit
+	return was == 0 || p.Limit < was
 }
 
 // timeout returns how long to wait for a voter's promise before reconnecting.
@@ -308,6 +338,9 @@ func (k *leaseKeeper) adapt(voter slotmap.NodeID, took time.Duration) {
 }
 
 func (k *leaseKeeper) ask(voter slotmap.NodeID, r Renewal) Promise {
+	if voter == k.g.o.Self {
+		return k.g.renew(r)
+	}
 	ctx, cancel := context.WithTimeout(k.g.ctx, k.timeout(voter))
 	defer cancel()
 	began := k.g.o.Clock.Now()
@@ -320,6 +353,9 @@ func (k *leaseKeeper) ask(voter slotmap.NodeID, r Renewal) Promise {
 	}
 	d := newDecoder(b)
 	p := Promise{Granted: d.Byte() == answerDone, Index: d.Uvarint()}
+	if d.Len() > 0 { // absent in 1.0.0-rc.1
+		p.Limit = d.duration()
+	}
 	if d.Failed() {
 		return Promise{}
 	}

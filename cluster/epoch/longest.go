@@ -19,7 +19,8 @@ import (
 // still be valid. Two rules provide that bound:
 //
 //   - A voter saves a duration before it promises a lease that long (longestLease). Its quiet
-//     period after a restart is at least as long.
+//     period after a restart is at least as long. If it cannot, the holder settles for the saved
+//     duration.
 //   - Every valid lease was promised by a quorum, so the leader learns of it from any set of voters
 //     that intersects all quorums (askLongestLease).
 
@@ -37,12 +38,12 @@ type longestLease struct {
 	saved time.Duration                   // at most the content of the file
 }
 
-// note records a promise, and reports whether the file covers it.
-func (l *longestLease) note(now, lease time.Duration) (covered bool) {
+// note records a promise, and returns the duration that the file covers.
+func (l *longestLease) note(now, lease time.Duration) (saved time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.until[lease] = max(l.until[lease], now+lease)
-	return lease <= l.saved
+	return l.saved
 }
 
 // longestLease returns this node's lease duration, or a longer one that it may have promised.
@@ -109,13 +110,14 @@ func (g *Group) removeLongestLease() error {
 	return g.dir.remove(longestFile)
 }
 
-// mayPromise reports whether a restart of this voter would outwait a lease that starts now.
-func (g *Group) mayPromise(now, lease time.Duration) bool {
-	if g.longest.note(now, lease) || g.saveLongestLease() == nil && g.longest.note(now, lease) {
-		return true
+// promiseLimit returns how much of a lease that starts now a restart of this voter would outwait.
+func (g *Group) promiseLimit(now, lease time.Duration) time.Duration {
+	saved := g.longest.note(now, lease)
+	if saved < lease && g.saveLongestLease() == nil {
+		saved = g.longest.note(now, lease)
 	}
-	// A voter on a full disk keeps granting the leases that a restart with its settings outwaits.
-	return lease <= g.o.Lease
+	// A voter on a full disk also grants the leases that a restart with its settings outwaits.
+	return min(lease, max(saved, g.o.Lease))
 }
 
 // maintainLongestLease shortens the quiet period of this voter's next start once the longer leases
@@ -169,19 +171,9 @@ func (g *Group) askVoterForLongest(ctx context.Context, id identity, voter slotm
 	if voter == g.o.Self {
 		return g.longestLease(), true
 	}
-	b, err := g.peers.call(ctx, voter, callClaim, nil)
-	d := newDecoder(b)
-	code, _, cluster, generation, _ := d.Byte(), d.Byte(), d.id(), d.Uvarint(), d.Uvarint()
-	remembers := true
-	if d.Len() > 0 { // absent in 1.0.0-rc.1, which requires equal durations
-		remembers, lease = d.Byte() == 1, d.duration()
+	s, err := g.askState(ctx, voter)
+	if err != nil {
+		return 0, false
 	}
-	return lease, err == nil && !d.Failed() && code == answerDone && cluster == id.cluster && generation == id.generation && remembers
-}
-
-// appendLongestLease appends this node's answer to askVoterForLongest. A node that has lost its log
-// has also forgotten its promises.
-func (g *Group) appendLongestLease(b []byte) []byte {
-	m := g.member()
-	return binary.AppendUvarint(append(b, bit(m != nil && m.isVoter(), 1)), uint64(g.longestLease()))
+	return s.longestLease, id.describes(&s.table) && !s.forgetful // 1.0.0-rc.1 requires equal durations
 }

@@ -24,6 +24,8 @@ type member struct {
 	streams  *streams
 	net      *commitNotifier
 	log      *storage
+	verified *verifiedStore // the Store of log
+	recall   *recall
 	config   *raft.Config
 	snaps    raft.SnapshotStore
 
@@ -68,7 +70,8 @@ func openMember(o *Options, dir string, id identity, publish func(*Table)) (*mem
 	if err != nil {
 		return nil, errors.Join(err, store.Close())
 	}
-	m.log, m.snaps = newStorage(verified), verified.Snapshots()
+	m.log, m.verified, m.snaps = newStorage(verified), verified, verified.Snapshots()
+	m.recall = nothingToRecall()
 	m.config = raftConfig(o)
 	m.config.Logger = raftLogger(o.Logger)
 	return m, nil
@@ -83,7 +86,7 @@ func (m *member) start(o *Options, changed func(), committed committedFunc) (err
 		// peer, and Shutdown, indefinitely (v1.8.0, pipelineSend).
 		MaxRPCsInFlight: 1,
 	}))
-	votes := newVoteFilter(m.net, committed)
+	votes := newVoteFilter(m.net, committed, m.recall)
 	m.leadership = make(chan bool, 1)
 	m.config.NotifyCh = m.leadership
 	m.wg.Go(func() {
@@ -93,7 +96,7 @@ func (m *member) start(o *Options, changed func(), committed committedFunc) (err
 		}
 	})
 	m.fsm.onApply = m.net.wake
-	m.raft, err = raft.NewRaft(m.config, m.fsm, m.log, m.log, m.snaps, votes)
+	m.raft, err = raft.NewRaft(m.config, m.fsm, m.log, voteStore{m.log, m.recall}, m.snaps, votes)
 	if err != nil {
 		return err
 	}
@@ -123,7 +126,8 @@ func raftConfig(o *Options) *raft.Config {
 // close stops the member. It is idempotent if Raft's Shutdown is.
 func (m *member) close() error {
 	m.log.end()
-	m.futureMu.Lock() // a leader without a quorum fails its futures promptly
+	m.recall.markAsked() // Shutdown waits for the requests that wait for this
+	m.futureMu.Lock()    // a leader without a quorum fails its futures promptly
 	m.closing = true
 	m.futureMu.Unlock()
 	var errs []error
@@ -283,6 +287,16 @@ func (m *member) quietLeft(now time.Duration) time.Duration {
 	m.voterMu.Lock()
 	defer m.voterMu.Unlock()
 	return m.voter.QuietLeft(now)
+}
+
+// extendQuietPeriod makes the quiet period cover a lease that this voter may have promised before
+// it restarted, unless it has kept its promises.
+func (m *member) extendQuietPeriod(lease time.Duration) {
+	m.voterMu.Lock()
+	defer m.voterMu.Unlock()
+	if m.voter.start >= m.openedAt {
+		m.voter.quiet = max(m.voter.quiet, lease)
+	}
 }
 
 func (m *member) agree(now time.Duration, shard ShardID, epoch uint64) time.Duration {

@@ -78,7 +78,7 @@ func (g *Group) startGeneration(ctx context.Context, fallback *Table) error {
 	seed.Granted = true
 	seed.Epoch = max(seed.Epoch, g.o.Seen()) + recoverMargin
 	id := identity{cluster: seed.Cluster, generation: seed.Generation, incarnation: rand.Uint64()}
-	if err := g.enter(id); err != nil {
+	if err := g.enter(id, false); err != nil {
 		return err
 	}
 	m := g.member()

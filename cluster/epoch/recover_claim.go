@@ -53,29 +53,20 @@ func (g *Group) askRivals(ctx context.Context, base *Table, timeout time.Duratio
 		}
 		asking.Go(func() {
 			asked := time.Now()
-			b, err := g.peers.call(ctx, n.ID, callClaim, nil)
-			d := newDecoder(b)
-			switch code, claims, cluster, generation := d.Byte(), d.Byte() == 1, d.id(), d.Uvarint(); {
+			switch s, err := g.askState(ctx, n.ID); {
 			case err != nil && (ctx.Err() != nil || time.Since(asked) >= surveyTimeout): // a dial times out too
 				rivals.silent.Store(true)
-			case err != nil || d.Failed() || code != answerDone:
-			case cluster == base.Cluster && generation > base.Generation:
+			case err != nil:
+			case s.table.Cluster == base.Cluster && s.table.Generation > base.Generation:
 				rivals.finished.Store(true)
 				g.pullTable(ctx, n.ID, base, g.Table())
-			case claims && n.ID < g.o.Self:
+			case s.recovering && n.ID < g.o.Self:
 				rivals.lower.Store(true)
-			case claims:
+			case s.recovering:
 				rivals.higher.Store(true)
 			}
 		})
 	}
 	asking.Wait()
 	return &rivals
-}
-
-// answerClaim reads the claim first, because a recovery publishes its table before clearing it.
-// The answer also serves askLongestLease.
-func (g *Group) answerClaim() []byte {
-	b := []byte{answerDone, bit(g.recovering.Load(), 1)}
-	return g.appendLongestLease(appendVersion(b, g.Table()))
 }

@@ -29,7 +29,7 @@ func (g *Group) resume() error {
 		g.o.Logger.Warn("the Raft log is missing; this node will rejoin as a new voter")
 		return nil
 	}
-	switch err := g.enter(id); {
+	switch err := g.enter(id, true); {
 	case err == nil || errors.Is(err, ErrClosed):
 		return err
 	case errors.Is(err, ErrCorrupt):

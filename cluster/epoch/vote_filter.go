@@ -13,17 +13,19 @@ import (
 // Raft assumes that a voter never forgets. One that returns from a disk snapshot can join a lagging
 // voter in electing a leader that lacks committed entries, and the table then forks. A table proves
 // that the log is committed up to its version, so no correct election needs a candidate with a
-// shorter log, and voters reject it. A restarted voter first fetches the other nodes' tables.
+// shorter log, and voters reject it. A restarted voter first fetches the other nodes' tables. It
+// also applies the stricter rules of recall.go.
 
-var errShortLog = errors.New("the candidate's log lacks committed entries")
+var errShortLog = errors.New("the candidate's log lacks entries that may be committed")
 
 // maxWitnesses limits the nodes that a restarted voter asks.
 const maxWitnesses = 16
 
-// voteFilter wraps a transport to reject the candidates with a short log, including this node.
+// voteFilter wraps a transport to reject unsafe candidates, including this node, and leaders.
 type voteFilter struct {
 	*commitNotifier
 	committed committedFunc
+	recall    *recall
 	accepted  chan raft.RPC
 	// led is set once a leader has contacted this member, or this member has led.
 	led atomic.Bool
@@ -33,8 +35,8 @@ type voteFilter struct {
 type committedFunc func(ask bool) uint64
 
 // newVoteFilter returns a filter that runs until the transport is closed.
-func newVoteFilter(net *commitNotifier, committed committedFunc) *voteFilter {
-	f := &voteFilter{commitNotifier: net, committed: committed, accepted: make(chan raft.RPC)}
+func newVoteFilter(net *commitNotifier, committed committedFunc, r *recall) *voteFilter {
+	f := &voteFilter{commitNotifier: net, committed: committed, recall: r, accepted: make(chan raft.RPC)}
 	f.loop.Go(f.forward)
 	return f
 }
@@ -50,8 +52,8 @@ func (f *voteFilter) forward() {
 		case <-f.done:
 			return
 		}
-		if !f.accepts(rpc.Command) {
-			rpc.Respond(nil, errShortLog)
+		if refusal, err := f.check(rpc.Command); refusal != nil || err != nil {
+			rpc.Respond(refusal, err)
 			continue
 		}
 		select {
@@ -62,30 +64,56 @@ func (f *voteFilter) forward() {
 	}
 }
 
-func (f *voteFilter) accepts(command any) bool {
+// check returns a response or an error if Raft must not handle a request. The response makes the
+// sender leave a term that is over.
+func (f *voteFilter) check(command any) (refusal any, _ error) {
+	<-f.recall.asked
+	reached := f.recall.reachedTerm()
 	switch r := command.(type) {
 	case *raft.RequestPreVoteRequest: // a hopeless candidate must not raise the term
-		return r.LastLogIndex >= f.committed(false)
+		return nil, f.checkCandidate(logEnd{r.LastLogTerm, r.LastLogIndex}, false)
 	case *raft.RequestVoteRequest:
-		return r.LastLogIndex >= f.committed(!f.led.Load())
+		if r.Term <= reached {
+			return &raft.RequestVoteResponse{Term: reached}, nil
+		}
+		return nil, f.checkCandidate(logEnd{r.LastLogTerm, r.LastLogIndex}, !f.led.Load())
 	case *raft.AppendEntriesRequest:
+		if r.Term < reached {
+			return &raft.AppendEntriesResponse{Term: reached}, nil
+		}
 		f.led.Store(true)
+		f.recall.stopWaiting()
 	}
-	return true
+	return nil, nil // a snapshot has only committed entries
+}
+
+func (f *voteFilter) checkCandidate(log logEnd, ask bool) error {
+	if err := f.recall.checkCandidate(log); err != nil {
+		return err
+	}
+	if log.index < f.committed(ask) {
+		return errShortLog
+	}
+	return nil
 }
 
 // RequestVote implements raft.Transport.
 func (f *voteFilter) RequestVote(id raft.ServerID, target raft.ServerAddress, r *raft.RequestVoteRequest, answer *raft.RequestVoteResponse) error {
-	if !f.accepts(r) {
-		return errShortLog
+	refusal, err := f.check(r)
+	if err != nil {
+		return err
+	}
+	if refusal, ok := refusal.(*raft.RequestVoteResponse); ok {
+		*answer = *refusal
+		return nil
 	}
 	return f.commitNotifier.RequestVote(id, target, r, answer)
 }
 
 // RequestPreVote implements raft.WithPreVote.
 func (f *voteFilter) RequestPreVote(id raft.ServerID, target raft.ServerAddress, r *raft.RequestPreVoteRequest, answer *raft.RequestPreVoteResponse) error {
-	if !f.accepts(r) {
-		return errShortLog
+	if _, err := f.check(r); err != nil {
+		return err
 	}
 	return f.commitNotifier.RequestPreVote(id, target, r, answer)
 }
@@ -96,7 +124,7 @@ func (g *Group) committedIn(id identity) committedFunc {
 		if ask && g.Table().Formed() {
 			g.askWitnesses()
 		}
-		if t := g.Table(); t.Cluster == id.cluster && t.Generation == id.generation {
+		if t := g.Table(); id.describes(t) {
 			return t.Version
 		}
 		return 0

@@ -39,6 +39,13 @@ func (s *verifiedStore) watermark() watermark {
 	return w
 }
 
+// position is like watermark, but acquires s.mu.
+func (s *verifiedStore) position() watermark {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.watermark()
+}
+
 // checkWatermark returns an error if the store has lost or changed something that it had stored.
 func (s *verifiedStore) checkWatermark() error {
 	switch now, was := s.watermark(), s.dir.loadWatermark(); {

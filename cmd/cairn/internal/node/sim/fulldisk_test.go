@@ -1,7 +1,9 @@
 package sim
 
 import (
+	"fmt"
 	"math/rand/v2"
+	"strings"
 	"testing"
 	"time"
 )
@@ -74,5 +76,34 @@ func TestOutdatedReplicaOfFullPrimaryKeepsItsData(t *testing.T) {
 		s.Heal()
 		time.Sleep(5 * time.Second) // the scrub status shows the failed handover until the next check
 		h.checkEqual()
+	})
+}
+
+// TestLeasesContinueOnFullDisks fills the disks of most voters, which then cannot save the duration
+// of longer leases.
+func TestLeasesContinueOnFullDisks(t *testing.T) {
+	skipVariant(t)
+	Run(t, func(t *testing.T, s *Sim) {
+		nodes := oneShard(t, s, 1, 2)
+		expectLeases := func(when string) {
+			t.Helper()
+			for range 200 {
+				if v, err := nodes[0].Do("SET", "key", "value"); err != nil || v.IsError() {
+					t.Fatalf("%s: got %v, %v; want OK", when, v, err)
+				}
+				time.Sleep(50 * time.Millisecond)
+			}
+		}
+		time.Sleep(electionTime)
+		nodes[1].FillDisk()
+		nodes[2].FillDisk()
+		expectLeases("on full disks")
+		_, _ = nodes[0].Do("CONFIG", "SET", "cluster-node-timeout", "15000") // may report the failed saves
+		if v, err := nodes[0].Do("CONFIG", "GET", "cluster-node-timeout"); err != nil || !strings.Contains(fmt.Sprint(v), "15000") {
+			t.Fatalf("got %v, %v; want the new timeout", v, err)
+		}
+		expectLeases("with a longer timeout")
+		s.Heal()
+		expectLeases("with free space")
 	})
 }
