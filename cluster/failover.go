@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 
 	"github.com/cairndb/cairn/cluster/epoch"
 	"github.com/cairndb/cairn/cluster/internal/peers"
@@ -39,6 +40,8 @@ type failover struct {
 	channel *peers.Channel // for handover requests
 
 	handOverMu wake.Mutex // serializes handovers
+	// lossAccepted is set from the grant that restartEmptyCache has requested until this node leads.
+	lossAccepted atomic.Bool
 }
 
 // promote implements Cluster.Failover.
@@ -93,6 +96,25 @@ func (f *failover) promote(mode FailoverMode) error {
 		}
 	}
 	return err
+}
+
+// restartEmptyCache accepts the loss of a cache's data, as CLUSTER FAILOVER FORCE does. It does not
+// block.
+func (f *failover) restartEmptyCache(t *topology.Table) {
+	if !t.DataLost() {
+		f.lossAccepted.Store(false)
+	}
+	if f.lossAccepted.Load() || !t.MayRestartEmpty() {
+		return
+	}
+	f.group.inBackground(proposeTimeout, func(context.Context) error {
+		if err := f.promote(FailoverForce); err != nil {
+			return err
+		}
+		f.lossAccepted.Store(true)
+		f.log.Warn("cluster: no member of this shard has its data; restarting empty, because cluster-replica-validity-factor is 0")
+		return nil
+	})
 }
 
 // acceptLossAlone lets a single node without a Raft group serve although it has lost its data. It

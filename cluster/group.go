@@ -75,7 +75,7 @@ func (c *groupClient) open() error {
 	}
 	o.Self, o.Lost, o.Dialer = own.ID, own.Lost, groupDialer{c.channel}
 	o.Lease = c.nodeTimeout()
-	o.ServesAlone = shared.Locked(c.table, (*topology.Table).ServesAloneWithoutData)
+	o.ServesAlone = shared.Locked(c.table, (*topology.Table).LogRepaired)
 	o.Seen = func() uint64 { return c.table.View().CurrentEpoch() }
 	if own.Unclean {
 		o.UncleanEpoch = math.MaxUint64 // no lease under any epoch until the node has made an offer

@@ -73,6 +73,7 @@ func (c *Cluster) tick() (idle bool) {
 	if g != nil {
 		g.Reconcile(t.GroupView(now))
 		c.group.updateExclusion(t, g)
+		c.failover.restartEmptyCache(t)
 		if t.Formed() {
 			c.membership.tick(t, now)
 		} else {

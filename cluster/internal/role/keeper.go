@@ -81,6 +81,8 @@ type Keeper struct {
 	// resume.go has requested, or nil.
 	resumed bool
 	yield   *epoch.Request
+	// startEpoch is the epoch that the log continued when this process started.
+	startEpoch uint64
 	// ledEpoch is the epoch of the last term that this process has started, or 0.
 	ledEpoch uint64
 	// handedOver is the end of the log at a handover, until this node has caught up with its
@@ -91,6 +93,7 @@ type Keeper struct {
 // NewKeeper returns a Keeper that does nothing until Start.
 func NewKeeper(o Options) *Keeper {
 	k := &Keeper{o: o, wakeRole: make(chan struct{}, 1)}
+	k.startEpoch = shared.Locked(o.Table, (*topology.Table).LogEpoch)
 	k.inSync = newInSyncKeeper(o, k.Replicator)
 	return k
 }

@@ -22,8 +22,8 @@ import (
 // one of them continues that log, the primary hands over to it, which loses nothing. A new term
 // would fork the history instead, and one branch would have to be discarded.
 //
-// It also asks the voters which offset it has gossiped as synced. If no reachable copy has that
-// offset, the primary has lost its data.
+// It also asks the voters which offset its shard has gossiped as synced, as does a replica that is
+// elected right after a restart. If no reachable copy has that offset, the node has lost its data.
 
 // compareTimeout is how long a restarted primary waits for a replica that seems to be running.
 const compareTimeout = 2 * time.Second
@@ -34,8 +34,8 @@ type logReport struct {
 	End             uint64
 	Epoch, Priority uint64
 	MayLead         bool
-	// Synced is the result of topology.Table.SyncedBy for the primary.
-	Synced uint64
+	// SyncedEpoch and Synced are the results of topology.Table.SyncedBy for the primary.
+	SyncedEpoch, Synced uint64
 }
 
 // ServeLogReport answers the Options.AskLog of another node. It does not take the Keeper's lock,
@@ -48,9 +48,10 @@ func (k *Keeper) ServeLogReport(from slotmap.NodeID, shard []byte) ([]byte, erro
 	}
 	st, terms := rep.Status(), log.Terms()
 	return json.Marshal(shared.Locked(k.o.Table, func(t *topology.Table) logReport {
+		syncedEpoch, synced := t.SyncedBy(from)
 		return logReport{
 			Terms: terms, End: st.Offset, Epoch: t.LogEpoch(), Priority: t.Settings().ReplicaPriority,
-			MayLead: t.MayLead(epoch.ShardID(shard), st.Link), Synced: t.SyncedBy(from),
+			MayLead: t.MayLead(epoch.ShardID(shard), st.Link), SyncedEpoch: syncedEpoch, Synced: synced,
 		}
 	}))
 }
@@ -98,7 +99,7 @@ func (k *Keeper) yieldToLongerLog(ctx context.Context, rep Replicator, want topo
 // outdated is set if this node is known to lack synced writes.
 func (k *Keeper) compareLogs(ctx context.Context, rep Replicator) (_ *epoch.Request, outdated bool) {
 	t := k.o.Table.Lock()
-	s, self, lossy, bounded := t.ShardOf(t.Self()), t.Self(), t.ExcludesOnlyForLag(), t.Settings().BoundsLag()
+	s, self, lossy, cache := t.ShardOf(t.Self()), t.Self(), t.ExcludesOnlyForLag(), t.Settings().IsCache()
 	grants := t.Grants()
 	k.o.Table.Unlock()
 	log, ok := rep.(logHistory)
@@ -106,13 +107,13 @@ func (k *Keeper) compareLogs(ctx context.Context, rep Replicator) (_ *epoch.Requ
 		return nil, false
 	}
 	asked := s.Members
-	if bounded && grants.SlotsOf(s.ID).Len() > 0 {
-		asked = union(asked, grants.Voters)
+	if !cache && grants.SlotsOf(s.ID).Len() > 0 {
+		asked = union(asked, witnesses(grants))
 	}
 	terms, end, synced := log.Terms(), rep.End(), uint64(0)
 	reports := k.askLogs(ctx, without(asked, []slotmap.NodeID{self}), s.ID)
 	for _, r := range reports {
-		if bounded {
+		if !cache && r.SyncedEpoch >= k.startEpoch { // a later epoch may have a shorter log
 			synced = max(synced, r.Synced)
 		}
 	}
@@ -129,6 +130,17 @@ func (k *Keeper) compareLogs(ctx context.Context, rep Replicator) (_ *epoch.Requ
 		return nil, end < synced
 	}
 	return &epoch.Request{Op: epoch.OpPrimary, Shard: s.ID, Node: slotmap.NodeID(best), Expect: s.Epoch, Lossy: lossy}, true
+}
+
+// witnesses returns the voters or, if there is only one, which may be this node, all nodes.
+func witnesses(grants *epoch.Table) []slotmap.NodeID {
+	ids := grants.Voters
+	if len(ids) == 1 {
+		for _, s := range grants.Shards {
+			ids = union(ids, s.Members)
+		}
+	}
+	return ids
 }
 
 // askLogs returns the reports of the nodes that answer.

@@ -13,7 +13,7 @@ import (
 type Tracking struct {
 	// Reported is unset if an older release has written or forwarded the record.
 	Reported bool
-	// Tracks is set if the node runs without replication-acks. The next fields are zero without it.
+	// Tracks is set if the node runs without replication-acks. Only then can Final be set.
 	Tracks bool
 	// MinOffset is the offset that a replica needs to be elected after the record's Epoch. Its log
 	// must continue MinLogEpoch or a later one, because an earlier history may have other writes
@@ -22,6 +22,9 @@ type Tracking struct {
 	// Final is set if the node has shut down, and MinOffset covers all writes that it acknowledged.
 	Final bool
 }
+
+// IsCache reports whether the operator accepts the loss of any writes in a failover.
+func (s Settings) IsCache() bool { return s.ReplicationAcks == 0 && s.ValidityFactor == 0 }
 
 // BoundsLag reports whether replies wait only for the in-sync replicas that exceed the lag limit.
 func (s Settings) BoundsLag() bool { return s.ReplicationAcks == 0 && s.ValidityFactor != 0 }
@@ -40,31 +43,45 @@ func (t *Table) InContact(id slotmap.NodeID) bool { return t.alive(id) && t.hasG
 // an election is waiting for a candidate.
 type minOffset struct{ epoch, offset, logEpoch uint64 }
 
-// syncedOffset is the highest MinOffset that a node has gossiped in an epoch. Unlike the node's
-// record, it survives the node's restart from a disk snapshot.
+// syncedOffset is the highest MinOffset that a node has gossiped in its latest term as a primary.
+// Unlike the node's record, it survives the node's restart from a disk snapshot.
 type syncedOffset struct {
 	shard         slotmap.NodeID
 	epoch, offset uint64
+	// lost is set if the node has since announced the loss of its data. It may then continue with a
+	// shorter log. Until it does, the offset still applies to its replicas.
+	lost bool
 }
 
-// raiseSynced updates synced from the record. A node that has lost its data knows so, and may
-// continue with a shorter log.
+// raiseSynced updates synced from the record. A new epoch alone keeps the offset, because an
+// election can give one to a restored node.
 func (p *peer) raiseSynced() {
-	if p.Lost || p.Shard != p.synced.shard || p.Epoch > p.synced.epoch {
-		p.synced = syncedOffset{shard: p.Shard, epoch: p.Epoch}
-	}
-	if p.Epoch == p.synced.epoch {
-		p.synced.offset = max(p.synced.offset, p.MinOffset)
+	was := p.synced
+	switch {
+	case p.Lost:
+		p.synced.lost = true
+	case p.Primary != "" || p.MinOffset == 0:
+	case was.lost || p.Shard != was.shard || p.Epoch > was.epoch:
+		p.synced = syncedOffset{shard: p.Shard, epoch: p.Epoch, offset: p.MinOffset}
+	case p.Epoch == was.epoch:
+		p.synced.offset = max(was.offset, p.MinOffset)
 	}
 }
 
-// SyncedBy returns an offset that a primary is known to have synced in its current epoch, or 0.
-func (t *Table) SyncedBy(id slotmap.NodeID) uint64 {
-	s, p := t.ShardOf(id), t.peers[id]
-	if s == nil || p == nil || p.synced.shard != s.ID || p.synced.epoch != s.Epoch {
-		return 0
+// SyncedBy returns an offset that a node has synced if it was in its shard's in-sync set, or its
+// primary, and the epoch in which it did. The offset is 0 if none is known.
+func (t *Table) SyncedBy(id slotmap.NodeID) (at, off uint64) {
+	s := t.ShardOf(id)
+	if s == nil {
+		return 0, 0
 	}
-	return p.synced.offset
+	for _, member := range s.Members {
+		p := t.peers[member]
+		if p != nil && p.synced.shard == s.ID && p.synced.epoch > at && (member != id || !p.synced.lost) {
+			at, off = p.synced.epoch, p.synced.offset
+		}
+	}
+	return at, off
 }
 
 // SetMinOffset raises the Tracking.MinOffset of an epoch in which this node is the primary. It
@@ -91,7 +108,7 @@ func (t *Table) SetFinalOffset(off, wroteIn uint64) {
 // syncMinOffset updates this node's record.
 func (t *Table) syncMinOffset() {
 	me, m := t.me(), minOffset{}
-	if me.Tracks && !me.Lost && me.Epoch == t.minOffset.epoch {
+	if !me.Lost && me.Epoch == t.minOffset.epoch {
 		m = t.minOffset
 	}
 	if m.offset != me.MinOffset || m.logEpoch != me.MinLogEpoch {

@@ -1,6 +1,10 @@
 package topology
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/cairndb/cairn/cluster/slotmap"
+)
 
 // A node can lose its data but keep its nodes.conf, for example if the store's volume is not
 // mounted. nodes.conf therefore names a term of the log, and a store without that term is not the
@@ -11,7 +15,7 @@ import "slices"
 //     served, its replicas would sync from it and lose their data too, so it does not send them its
 //     log either.
 //   - Without such a replica, the shard waits until the store returns, or until an operator accepts
-//     the loss with CLUSTER FAILOVER.
+//     the loss with CLUSTER FAILOVER. A cache accepts it once no member has data.
 //
 // A node whose log was repaired is treated in the same way, although it keeps the rest of its data.
 // If it has no replica, it serves that rest, because an operator has asked for the repair.
@@ -37,7 +41,7 @@ func (t *Table) detectDataLoss(was *Saved, p Process) {
 		t.missingEpoch = max(was.missingEpoch, was.logEpoch)
 	}
 	// A single node has no Raft group that could grant it a lease.
-	if len(was.records) == 1 && (t.ServesAloneWithoutData() || len(t.me().Slots) == 0) {
+	if len(was.records) == 1 && (t.LogRepaired() || t.set.IsCache() || len(t.me().Slots) == 0) {
 		t.AcceptDataLoss()
 	}
 }
@@ -76,10 +80,23 @@ func (t *Table) disownData() {
 	t.logEpoch, t.missingEpoch, me.Unlinked, me.Unsynced = 0, 0, true, true
 }
 
-// ServesAloneWithoutData reports whether this node, after a loss, serves a shard without replicas.
-// A cache (cluster-replica-validity-factor 0) starts empty.
-func (t *Table) ServesAloneWithoutData() bool {
-	return t.DataLost() && !t.StoreMissing() || t.set.ValidityFactor == 0 && t.set.ReplicationAcks == 0
+// LogRepaired reports whether this node has lost only a part of its data. It serves the rest if its
+// shard has no replicas.
+func (t *Table) LogRepaired() bool { return t.DataLost() && !t.StoreMissing() }
+
+// MayRestartEmpty reports whether this node is the primary of a cache whose members have all lost
+// their data, and so needs no operator to accept the loss.
+func (t *Table) MayRestartEmpty() bool {
+	s := t.ShardOf(t.self)
+	switch {
+	case !t.DataLost() || !t.set.IsCache():
+		return false
+	case s == nil:
+		return !t.Formed() && len(t.peers) == 1
+	}
+	return s.Primary == t.self && !slices.ContainsFunc(s.Members, func(id slotmap.NodeID) bool {
+		return id != t.self && (!t.InContact(id) || !t.peers[id].Lost && !t.peers[id].Unsynced)
+	})
 }
 
 // SetLogTerm names the latest term that this node has synced, and reports whether nodes.conf

@@ -7,7 +7,7 @@ func (t *Table) View() *View {
 	v := &View{
 		enabled: true, up: t.up.ok, readsWhenDown: t.set.AllowReadsWhenDown && !t.duplicates.lost, crossSlot: t.set.AllowCrossSlot,
 		assigned: t.owners.Assigned(), currentEpoch: t.currentEpoch, synced: t.logEpoch != 0, withdrawn: t.duplicates.lost,
-		storeMissing: t.StoreMissing() && !t.ServesAloneWithoutData(),
+		storeMissing: t.StoreMissing() && !t.set.IsCache(),
 	}
 	if v.exclusion = t.Exclusion(); v.exclusion != "" {
 		v.up, v.readsWhenDown = false, false
