@@ -1,6 +1,7 @@
 package role
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -83,6 +84,8 @@ type Keeper struct {
 	yield   *epoch.Request
 	// startEpoch is the epoch that the log continued when this process started.
 	startEpoch uint64
+	// linkedAt is the uptime at which this process first streamed, or 0.
+	linkedAt time.Duration
 	// ledEpoch is the epoch of the last term that this process has started, or 0.
 	ledEpoch uint64
 	// handedOver is the end of the log at a handover, until this node has caught up with its
@@ -93,13 +96,13 @@ type Keeper struct {
 // NewKeeper returns a Keeper that does nothing until Start.
 func NewKeeper(o Options) *Keeper {
 	k := &Keeper{o: o, wakeRole: make(chan struct{}, 1)}
-	k.startEpoch = shared.Locked(o.Table, (*topology.Table).LogEpoch)
 	k.inSync = newInSyncKeeper(o, k.Replicator)
 	return k
 }
 
 // Start starts the Keeper's goroutines. primary is set unless the node last ran as a replica.
 func (k *Keeper) Start(tasks *shared.Tasks, primary bool) {
+	k.startEpoch = shared.Locked(k.o.Table, (*topology.Table).LogEpoch)
 	k.o.Lease.leading.Store(primary && !k.o.Lease.Fenced())
 	tasks.Go(func() { k.run(tasks.Context()) })
 	tasks.Go(func() { k.inSync.run(tasks.Context()) })
@@ -190,7 +193,7 @@ func (k *Keeper) step(ctx context.Context) (done bool) {
 	}
 	k.recordLogTerm(rep)
 	if next.continues && in.linked {
-		k.resumed = true
+		k.resumed, k.linkedAt = true, cmp.Or(k.linkedAt, max(in.now, 1))
 	}
 	applied, err := k.apply(ctx, rep, next.act, in.want)
 	if applied {
@@ -395,6 +398,7 @@ func (k *Keeper) Offer(_ context.Context, shard epoch.ShardID, at uint64) epoch.
 		k.o.Logger.Error("cluster: failed to stop replication; this node is not a failover candidate", "err", err)
 		return epoch.Offer{}
 	}
+	k.doubtRecentLink()
 	k.Wake()
 	offer := shared.Locked(k.o.Table, func(t *topology.Table) epoch.Offer {
 		// A sync may have removed the data while replication was stopping.

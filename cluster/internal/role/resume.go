@@ -59,6 +59,17 @@ func (k *Keeper) ServeLogReport(from slotmap.NodeID, shard []byte) ([]byte, erro
 // SetForced records whether an operator has chosen this node's log over any longer one.
 func (k *Keeper) SetForced(forced bool) { k.forced.Store(forced) }
 
+// doubtRecentLink makes a restarted replica compare logs if it wins an election soon after it has
+// connected. Its primary may have been restored too, which shows only once that has its lease. The
+// election then waits for the end of that lease.
+func (k *Keeper) doubtRecentLink() {
+	const leases = 3 // the voters' quiet period, the primary's lease, and a margin
+	restartedReplica := k.startEpoch != 0 && k.ledEpoch == 0 && k.linkedAt != 0
+	if restartedReplica && k.o.Table.Uptime()-k.linkedAt < leases*k.o.LeaseDuration {
+		k.resumed = false
+	}
+}
+
 // yieldToLongerLog reports whether this restarted primary must not start a term, because a replica
 // takes over or it has lost its data. The node must hold its lease.
 func (k *Keeper) yieldToLongerLog(ctx context.Context, rep Replicator, want topology.Role) (yields bool, _ error) {
