@@ -252,10 +252,12 @@ func (k *inSyncKeeper) propose(ctx context.Context) {
 			continue
 		}
 		attempt, cancel := context.WithTimeout(ctx, grantTimeout)
-		_, err := k.o.Group.Propose(attempt, *latest.requested)
+		res, err := k.o.Group.Propose(attempt, *latest.requested)
 		cancel()
 		rejected, _ := errors.AsType[*epoch.RejectedError](err)
-		if err == nil || rejected != nil && rejected.Outcome == epoch.Stale {
+		// A recovery restarts the versions, so a grant can leave the revision as it was.
+		revised := err == nil && res.Version != latest.requested.Revision
+		if revised || rejected != nil && rejected.Outcome == epoch.Stale {
 			decided = latest.requested // the next revision ends the request
 		}
 		if err != nil {
