@@ -45,7 +45,7 @@ type Cluster struct {
 	keyCalls   *peers.Calls
 	keyHandler atomic.Pointer[func(slotmap.NodeID, []byte) ([]byte, error)]
 
-	catchUpSettings atomic.Pointer[func(context.Context)] // see HandleSettings
+	missedSettings chan string // see leaseSettings
 
 	wakeup chan struct{} // wakes run
 	// resetMu keeps Reset from reopening the Raft group during or after Close.
@@ -144,8 +144,12 @@ func (c *Cluster) assemble(formerAddr string) {
 
 	c.group.learned = c.pending.finishArrived
 	c.group.options = epoch.Options{
-		Dir: o.GroupDir, Offer: c.role.Offer, OnLease: c.role.Wake, Survey: c.survey,
+		Dir: o.GroupDir, Offer: c.role.Offer, OnLease: c.role.Wake, Survey: c.peers.Survey,
 		Clock: o.Clock, FS: o.FS, OpenStore: o.OpenRaftStore, Logger: c.log,
+	}
+	if o.Directives != nil {
+		c.missedSettings = make(chan string, 1)
+		c.group.options.Settings = leaseSettings{o.Directives, c.missedSettings}
 	}
 }
 

@@ -49,6 +49,9 @@ type Options struct {
 	Plain    bool
 	// Settings holds the options that can be changed at runtime with Cluster.Configure.
 	Settings Settings
+	// Directives, if not nil, must be as new as those of a quorum before this node gets a lease.
+	// The caller must run Cluster.MergeVoterSettings.
+	Directives Directives
 	// Fresh is set if the node's store was created during this startup. If nodes.conf shows that
 	// the node had data, that data has been lost.
 	Fresh bool

@@ -3,7 +3,6 @@ package cluster
 import (
 	"context"
 	"net"
-	"sync"
 
 	"github.com/cairndb/cairn/cluster/slotmap"
 )
@@ -32,19 +31,50 @@ func (c *Cluster) DialSettings(ctx context.Context, to slotmap.NodeID) (net.Conn
 	return c.peers.Channel(kindSettings).Dial(ctx, to)
 }
 
-// HandleSettings registers the handler for those streams. A primary that has been away calls
-// catchUp before it uses its lease again.
-func (c *Cluster) HandleSettings(serve func(conn net.Conn), catchUp func(context.Context)) {
+// HandleSettings registers the handler for those streams.
+func (c *Cluster) HandleSettings(serve func(conn net.Conn)) {
 	c.peers.Channel(kindSettings).Handle(func(_ slotmap.NodeID, conn net.Conn) { serve(conn) })
-	c.catchUpSettings.Store(&catchUp)
 }
 
-// survey implements epoch.Options.Survey, and catches up on the directives meanwhile.
-func (c *Cluster) survey(ctx context.Context, cluster slotmap.NodeID) uint64 {
-	var wg sync.WaitGroup
-	defer wg.Wait()
-	if catchUp := c.catchUpSettings.Load(); catchUp != nil {
-		wg.Go(func() { (*catchUp)(ctx) })
+// Directives holds a node's cluster-wide directives. Its methods must not block.
+type Directives interface {
+	ClusterValues() string
+	// AppliedClusterValues reports whether another node's ClusterValues contain nothing newer.
+	AppliedClusterValues(text string) bool
+}
+
+// leaseSettings implements epoch.Settings. Applying directives needs locks and the disk, so it is
+// left to MergeVoterSettings.
+type leaseSettings struct {
+	own    Directives
+	missed chan string
+}
+
+func (s leaseSettings) Text() string { return s.own.ClusterValues() }
+
+func (s leaseSettings) Applied(text string) bool {
+	if s.own.AppliedClusterValues(text) {
+		return true
 	}
-	return c.peers.Survey(ctx, cluster)
+	select {
+	case s.missed <- text:
+	default: // the next promise repeats it
+	}
+	return false
+}
+
+// MergeVoterSettings passes the directives that this node lacks for a lease to merge, until ctx is
+// canceled.
+func (c *Cluster) MergeVoterSettings(ctx context.Context, merge func(text string)) {
+	for {
+		select {
+		case text := <-c.missedSettings:
+			merge(text)
+			if g := c.lease.Group(); g != nil && c.o.Directives.AppliedClusterValues(text) {
+				g.RenewLease()
+			}
+		case <-ctx.Done():
+			return
+		}
+	}
 }

@@ -184,7 +184,8 @@ func (g *Group) answerRenew(d *decoder) []byte {
 	if p.Granted {
 		b[0] = answerDone
 	}
-	return binary.AppendUvarint(binary.AppendUvarint(b, p.Index), uint64(p.Limit))
+	b = binary.AppendUvarint(binary.AppendUvarint(b, p.Index), uint64(p.Limit))
+	return append(b, g.o.Settings.Text()...)
 }
 
 // renew handles a renewal as a voter, including this node's own renewals.

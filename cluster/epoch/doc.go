@@ -72,6 +72,9 @@
 // holder's table has reached that index. A leader starts its term with a no-op entry, so the index
 // never remains at an entry that no table includes.
 //
+// A promise also carries the voter's cluster-wide settings, which the holder must have applied
+// (settings.go).
+//
 // # Lease safety
 //
 // Assume that clocks drift at a rate of at most r. (Cairn uses CLOCK_BOOTTIME, measures only

@@ -43,6 +43,8 @@ type Options struct {
 	// Survey asks the other nodes, including those that have forgotten this one, for the latest
 	// generation of a cluster's Raft group. It may be nil.
 	Survey func(ctx context.Context, cluster slotmap.NodeID) uint64
+	// Settings are a condition of each lease. They may be nil.
+	Settings Settings
 	// OnLease, if not nil, is called when this node acquires its lease. It must not block.
 	OnLease func()
 	// UncleanEpoch is nonzero if this node may have lost the tail of its log. See
@@ -73,6 +75,9 @@ func (o *Options) defaults() error {
 	}
 	if o.Survey == nil {
 		o.Survey = func(context.Context, slotmap.NodeID) uint64 { return 0 }
+	}
+	if o.Settings == nil {
+		o.Settings = noSettings{}
 	}
 	if o.OnLease == nil {
 		o.OnLease = func() {}

@@ -356,7 +356,7 @@ func (k *leaseKeeper) ask(voter slotmap.NodeID, r Renewal) Promise {
 	if d.Len() > 0 { // absent in 1.0.0-rc.1
 		p.Limit = d.duration()
 	}
-	if d.Failed() {
+	if d.Failed() || !k.g.o.Settings.Applied(string(d.Rest())) {
 		return Promise{}
 	}
 	return p

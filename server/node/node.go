@@ -263,7 +263,7 @@ func (n *Node) ShareSettings() {
 		defer n.UnpinStore()
 		fn()
 	}
-	n.Settings = settings.Start(n.ctx, settings.Options{Config: n.Config, Cluster: n.Cluster, Pinned: pinned, Logger: n.Logger})
+	n.Settings = settings.Start(settings.Options{Config: n.Config, Cluster: n.Cluster, Pinned: pinned, Logger: n.Logger})
 	n.Go(func() { n.Settings.Run(n.ctx) })
 }
 

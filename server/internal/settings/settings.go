@@ -2,8 +2,8 @@
 // Package config versions and saves the values, and package spread carries them.
 //
 // A change reads from a quorum of the voters first, so that its version is the highest regardless
-// of clock skew, and succeeds once a quorum has saved it. A primary that has been away reads from a
-// quorum before it serves, so it has every change that has succeeded.
+// of clock skew, and succeeds once a quorum has saved it. A lease needs the values of a quorum
+// (epoch.Settings), so a primary has every change that had succeeded when it last renewed.
 package settings
 
 import (
@@ -43,10 +43,8 @@ type Manager struct {
 
 const (
 	maxText = 64 << 10
-	// catchUpTimeout is how long unresponsive voters can delay the start of a primary, and
-	// quorumTimeout how long they can delay each phase of a change.
-	catchUpTimeout = time.Second
-	quorumTimeout  = 2 * time.Second
+	// quorumTimeout is how long unresponsive voters can delay each phase of a change.
+	quorumTimeout = 2 * time.Second
 	// A joining node asks up to joinPeers nodes for the values, with a pause that grows from
 	// firstJoinPause to lastJoinPause.
 	joinPeers      = 8
@@ -54,19 +52,16 @@ const (
 	lastJoinPause  = time.Minute
 )
 
-// Start starts to answer other nodes. If this node is a primary, it first catches up on the changes
-// that it has missed. The caller must call Run.
-func Start(ctx context.Context, o Options) *Manager {
+// Start starts to answer other nodes. The caller must call Run.
+func Start(o Options) *Manager {
 	m := &Manager{o: o}
 	m.peers = spread.New(spread.Options{
 		Subject: "directives", Cluster: o.Cluster, Dial: o.Cluster.DialSettings, MaxText: maxText,
 		Text: m.text, Merge: m.merge, Saved: o.Config.SavedClusterValues, Logger: o.Logger,
 	})
 	m.logSaveError(o.Config.ResumeCluster(string(o.Cluster.Membership().Cluster)))
-	o.Cluster.HandleSettings(m.peers.Serve, m.catchUp)
-	if m.follow().Cluster != "" && o.Cluster.View().Self().Primary == "" {
-		m.catchUp(ctx)
-	}
+	m.follow()
+	o.Cluster.HandleSettings(m.peers.Serve)
 	return m
 }
 
@@ -75,6 +70,7 @@ func (m *Manager) Run(ctx context.Context) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	wg.Go(func() { m.peers.Run(ctx) })
+	wg.Go(func() { m.o.Cluster.MergeVoterSettings(ctx, func(text string) { m.merge(text) }) })
 	var joining slotmap.NodeID
 	for {
 		changed := m.o.Cluster.ViewChanged()
@@ -157,12 +153,6 @@ func (m *Manager) merge(text string) (merged bool) {
 		m.o.Logger.Error("failed to apply or save the cluster-wide directives", "err", err)
 	}
 	return merged
-}
-
-func (m *Manager) catchUp(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
-	defer cancel()
-	m.syncWithQuorum(ctx)
 }
 
 // Errors of Change.

@@ -39,6 +39,8 @@ func (d *Daemon) openCluster() error {
 		Settings: clusterSettings(conf),
 		Logger:   d.log,
 
+		Directives: conf,
+
 		FS: d.env.FS, Network: d.env.Network, OpenRaftStore: d.env.OpenRaftStore, Clock: d.env.Clock, Now: d.env.Now, Boot: d.env.BootID,
 	})
 	if err != nil {

@@ -242,6 +242,27 @@ func TestUnsavedSettingIsNotConfirmed(t *testing.T) {
 	})
 }
 
+// The replica is away too briefly to be marked as failed, and the node that would have repeated the
+// change dies, so nothing but its lease informs it.
+func TestPromotedReplicaUsesMissedSetting(t *testing.T) {
+	Run(t, func(t *testing.T, s *Sim) {
+		nodes := oneShard(t, s, 2, 3, "--cluster-node-timeout", "8000")
+		primary, replica := nodes[0], nodes[1]
+		s.Skip(5 * time.Second)
+		s.Isolate(replica)
+		do(t, primary, "CONFIG", "SET", "min-replicas-to-write", "1")
+		primary.Kill()
+		s.Heal()
+		poll.Until(t, "the new primary requires a replica", func() bool {
+			v, err := replica.Do("SET", "k", "v")
+			if err == nil && !v.IsError() {
+				t.Fatal("violation: the new primary accepted a write without a replica")
+			}
+			return strings.HasPrefix(v.Text, "NOREPLICAS")
+		})
+	})
+}
+
 func TestOnlyEditsChangeSettings(t *testing.T) {
 	Run(t, func(t *testing.T, s *Sim) {
 		nodes := oneShard(t, s, 3, 0, "--backup-keep", "10")
