@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"syscall"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
@@ -36,11 +37,12 @@ func ReplaceFile(fs vfs.FS, path string, content []byte) error {
 }
 
 // ReplaceUserFile is like ReplaceFile, for a path that a user has chosen. It calls write to produce
-// the content. It follows a symbolic link, keeps the permissions of an existing file, and leaves no
-// temporary file if it fails. A new file gets mode.
+// the content. It follows a symbolic link, keeps the owner and permissions of an existing file, and
+// leaves no temporary file if it fails. A new file gets mode.
 func ReplaceUserFile(path string, mode os.FileMode, write func(io.Writer) error) error {
-	if info, err := os.Stat(path); err == nil {
-		mode = info.Mode().Perm()
+	old, err := os.Stat(path)
+	if err == nil {
+		mode = old.Mode().Perm()
 		if path, err = filepath.EvalSymlinks(path); err != nil {
 			return err
 		}
@@ -48,6 +50,9 @@ func ReplaceUserFile(path string, mode os.FileMode, write func(io.Writer) error)
 	f, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".partial-")
 	if err != nil {
 		return fmt.Errorf("cannot create a file in %s: %w", filepath.Dir(path), errors.Unwrap(err))
+	}
+	if old != nil {
+		copyOwner(f, old)
 	}
 	if err = write(f); err == nil {
 		err = f.Chmod(mode) // the file is private until it is complete
@@ -59,6 +64,14 @@ func ReplaceUserFile(path string, mode os.FileMode, write func(io.Writer) error)
 		_ = os.Remove(f.Name()) // report err, not this error
 	}
 	return err
+}
+
+// copyOwner gives f the owner and group of another file, as far as this process may: only root can
+// change the owner, but any member can keep the group.
+func copyOwner(f *os.File, from os.FileInfo) {
+	if st, ok := from.Sys().(*syscall.Stat_t); ok && f.Chown(int(st.Uid), int(st.Gid)) != nil {
+		_ = f.Chown(-1, int(st.Gid))
+	}
 }
 
 // Rename renames a file or directory, and syncs the directory that contains its new name.
