@@ -103,8 +103,8 @@ var (
 	ErrDataDir = datadir.ErrInvalid
 	// ErrLocked indicates that another process has the data directory open.
 	ErrLocked = datadir.ErrLocked
-	// ErrStoreMissing indicates that the data directory has lost both its store and its log, for
-	// example because their volume is not mounted.
+	// ErrStoreMissing indicates that the data directory has lost its log, or its entire store, for
+	// example because a volume is not mounted.
 	ErrStoreMissing = datadir.ErrStoreMissing
 
 	errSlots     = errors.New("engine: bug: the keys are in two slots")

@@ -123,6 +123,7 @@ func TestDataDirContents(t *testing.T) {
 	}{
 		"usual":     {[]string{"redis.conf", "nodes.conf", "node.log", "node.log.1.gz", "redis.pid", "lost+found/", ".keep"}, ""},
 		"dump":      {[]string{"dump.rdb"}, "`cairn load --dir NEW-DIRECTORY "},
+		"dumps":     {[]string{"backup.rdb", "dump.rdb"}, "data/dump.rdb`"},
 		"probe":     {[]string{"disk-probe"}, ""},
 		"documents": {[]string{"thesis.txt", "redis.conf", "a", "b", "c"}, "(a, b, c, …): choose an empty or new directory with --dir"},
 		"redis":     {[]string{"a.rdb", "appendonlydir/", "dump.rdb"}, "data/appendonlydir`"},
@@ -179,7 +180,7 @@ func TestMissingStore(t *testing.T) {
 	move(n.Dir, away)
 	populate(t, n.Dir, []string{"store/", "store/lost+found/", "log/"})
 	for range 2 { // a failed start must not create a store
-		mentions(t, cairn(t, exitFailure, "server", "--port", "0", "--dir", n.Dir), "the store is missing", "mount their volume")
+		mentions(t, cairn(t, exitFailure, "server", "--port", "0", "--dir", n.Dir), "the store is missing", "mount its volume")
 	}
 	move(away, n.Dir)
 	if err := n.Start(); err != nil {
@@ -187,6 +188,20 @@ func TestMissingStore(t *testing.T) {
 	}
 	if got := do(t, n.Port, "GET", "k").Text; got != "v" {
 		t.Errorf("got %q, want v", got)
+	}
+}
+
+// TestMissingLog removes the log of a node whose writes are nowhere else yet.
+func TestMissingLog(t *testing.T) {
+	testnode.Parallel(t)
+	n := testnode.StartCairn(t)
+	do(t, n.Port, "SET", "k", "v")
+	n.Kill()
+	if err := os.RemoveAll(filepath.Join(n.Dir, "log")); err != nil {
+		t.Fatal(err)
+	}
+	for range 2 { // a failed start must not create a log
+		mentions(t, runBinary(t, exitFailure, "server", "--port", "0", "--dir", n.Dir), "log/ is absent or empty")
 	}
 }
 

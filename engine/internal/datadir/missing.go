@@ -13,7 +13,7 @@ import (
 // directory with a version file and no store has therefore lost it, unless this file is present.
 const firstStartFile = VersionFile + ".first"
 
-// ErrStoreMissing indicates that a directory had a store, but has neither its files nor its log.
+// ErrStoreMissing indicates that a directory had a store, but its log is gone.
 var ErrStoreMissing = errors.New("engine: the store is missing")
 
 func (d Dir) markFirstStart() error {
@@ -34,21 +34,20 @@ func (d Dir) MarkStoreCreated() error {
 	return errors.Join(d.FS.Remove(d.Join(firstStartFile)), d.Sync())
 }
 
-// CheckStore returns ErrStoreMissing if the directory has lost its store. If either the log or
-// Pebble's files remain, recovery decides whether they are sufficient.
+// CheckStore returns ErrStoreMissing if the directory has lost its log, with or without Pebble's
+// files. Those never suffice, because the latest writes are only in the log. If only the log
+// remains, recovery decides whether it is sufficient.
 func (d Dir) CheckStore() error {
 	if d.has(firstStartFile) {
 		return nil
 	}
-	for _, dir := range []string{StoreDir, LogDir} {
-		names, err := d.FS.List(d.Join(dir))
-		if err != nil && !errors.Is(err, iofs.ErrNotExist) {
-			return fmt.Errorf("engine: reading the data directory: %w", err)
-		}
-		if slices.ContainsFunc(names, func(name string) bool { return name != "lost+found" }) {
-			return nil
-		}
+	names, err := d.FS.List(d.Join(LogDir))
+	if err != nil && !errors.Is(err, iofs.ErrNotExist) {
+		return fmt.Errorf("engine: reading the data directory: %w", err)
 	}
-	return fmt.Errorf("%w: %s has had one, but %s/ and %s/ are absent or empty: mount their volume or restore a backup; "+
-		"to start without the data, empty the data directory", ErrStoreMissing, d.Path, StoreDir, LogDir)
+	if slices.ContainsFunc(names, func(name string) bool { return name != "lost+found" }) {
+		return nil
+	}
+	return fmt.Errorf("%w: %s has had one, but %s/ is absent or empty: mount its volume or restore a backup; "+
+		"to start without the data, empty the data directory", ErrStoreMissing, d.Path, LogDir)
 }

@@ -27,7 +27,7 @@ var ownNames = []string{"CAIRN*", "LOCK", "LOG-REPAIRED*", "REPLICA-OF*", "REPLI
 var harmless = []string{".*", "lost+found", "*.conf", "*.conf.*", "*.log*", "*.pid", "*.sock", "*.acl", "*.pem", "*.crt", "*.key", "core", "core.*"}
 
 // redisData matches Redis's append-only and RDB files, in the order in which Redis prefers them.
-var redisData = []string{"appendonlydir", "*.aof", "*.rdb"}
+var redisData = []string{"appendonlydir", "appendonly.aof", "*.aof", "dump.rdb", "*.rdb"}
 
 // Inspect rejects a data directory that holds an incomplete restore, and a new one that contains
 // Redis's data or unrelated files. Beside a store, Redis's files cause only a warning.
