@@ -4,6 +4,8 @@ import (
 	"slices"
 	"sync/atomic"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 const (
@@ -11,7 +13,8 @@ const (
 	horizonInterval = overtakeMargin / 4
 	// lateInput is the wait in a socket from which a read is preceded by a check for a hangup.
 	lateInput = overtakeMargin / 2
-	// minSleep is the duration of an epoll_wait that shows that no input had been waiting.
+	// minSleep is the duration of an epoll_wait that shows that no input had been waiting, unless
+	// the process was frozen or starved meanwhile.
 	minSleep = 10 * time.Millisecond
 )
 
@@ -19,7 +22,9 @@ const (
 // being recorded while no loop has late input.
 type arrivals struct {
 	clock time.Duration // when the current iteration started
-	since time.Duration // the input that it finds has arrived after this time
+	// The input that the iteration finds has arrived after earliest, and probably after since.
+	// earliest is the start of the previous wait, because a freeze can interrupt that one.
+	earliest, since, waitStart time.Duration
 
 	lagging   []*conn // may have input that has not run
 	nextCheck time.Duration
@@ -32,6 +37,7 @@ type arrivals struct {
 // beginTurn is called after a wait for events that started at waitStart.
 func (l *loop) beginTurn(waitStart time.Duration) {
 	a := &l.arrivals
+	a.earliest, a.waitStart = a.waitStart, waitStart
 	a.since, a.clock = a.clock, l.now.Sub(l.srv.node.Started)
 	if a.clock-waitStart >= minSleep {
 		a.since = a.clock
@@ -49,7 +55,7 @@ func (l *loop) beginTurn(waitStart time.Duration) {
 
 func (l *loop) publishHorizon() {
 	a := &l.arrivals
-	horizon := a.since
+	horizon := a.earliest
 	a.lagging = slices.DeleteFunc(a.lagging, func(c *conn) bool {
 		if c.loop.Load() != l {
 			return true
@@ -98,9 +104,9 @@ func (l *loop) dateInput(c *conn) {
 	c.arrival.mayOvertake = a.anyLate
 	switch {
 	case c.hungUp.Load():
-	case a.clock-since >= lateInput && l.srv.hasHungUp(c):
+	case a.clock-min(since, a.earliest) >= lateInput && l.srv.hasHungUp(c):
 		// Earlier requests may have been dated later, and must not overtake those that follow them.
-		c.arrival.setTime(max(since, c.arrival.time()))
+		c.arrival.setTime(max(min(since, l.lastReceived(c)), c.arrival.time()))
 	default:
 		c.arrival.setTime(a.clock)
 	}
@@ -109,7 +115,17 @@ func (l *loop) dateInput(c *conn) {
 // dateAccepted dates the input of a client that has hung up while it waited for the loop to accept
 // its connection.
 func (l *loop) dateAccepted(c *conn) {
-	if a := &l.arrivals; a.clock-a.since >= lateInput && l.srv.hasHungUp(c) {
-		c.arrival.setTime(a.since)
+	if a := &l.arrivals; a.clock-a.earliest >= lateInput && l.srv.hasHungUp(c) {
+		c.arrival.setTime(min(a.since, l.lastReceived(c)))
 	}
+}
+
+// lastReceived returns when the kernel last received data for c. Only TCP records that; for other
+// sockets, it returns the current time.
+func (l *loop) lastReceived(c *conn) time.Duration {
+	info, err := unix.GetsockoptTCPInfo(c.fd, unix.IPPROTO_TCP, unix.TCP_INFO)
+	if err != nil {
+		return l.srv.clock()
+	}
+	return l.srv.clock() - time.Duration(info.Last_data_recv)*time.Millisecond
 }
