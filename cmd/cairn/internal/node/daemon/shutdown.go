@@ -55,6 +55,9 @@ func (d *Daemon) failOverIfPrimary(cause *stopCause) bool {
 	if err := d.cluster.HandOver(); err != nil {
 		d.log.Warn("failed to promote a replica before shutdown", "err", err)
 	}
+	if d.cluster.View().Self().Primary != "" { // its primary keeps it out of the in-sync set
+		d.stop.markAnnounced(cause)
+	}
 	return true
 }
 

@@ -26,6 +26,7 @@ type stopCause struct {
 	reason    string
 	err       error // set if the node has failed
 	stage     stopStage
+	announced bool            // other nodes have been told, so it can no longer be aborted
 	signalled time.Time       // time of the first signal
 	ctx       context.Context // canceled when the shutdown is aborted or the node fails
 	cancel    context.CancelFunc
@@ -82,7 +83,7 @@ func (s *stopper) abort() (errReply string) {
 	switch {
 	case s.cause == nil:
 		return resp.ErrNoShutdown
-	case s.cause.stage == stopCommitted || s.cause.err != nil:
+	case s.cause.stage == stopCommitted || s.cause.announced || s.cause.err != nil:
 		return "ERR It is too late to abort: the node has started to fail over or to close"
 	}
 	s.cause.cancel()
@@ -113,6 +114,13 @@ func (s *stopper) advance(c *stopCause, stage stopStage) bool {
 	}
 	c.stage = stage
 	return true
+}
+
+// markAnnounced rejects any further SHUTDOWN ABORT.
+func (s *stopper) markAnnounced(c *stopCause) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	c.announced = true
 }
 
 // duplicateSignalWindow is the time after the first signal during which further signals count as
