@@ -68,8 +68,8 @@ func (c *Cluster) LogEpoch() uint64 { return shared.Locked(c.table, (*topology.T
 // group does not know of.
 func (c *Cluster) Quarantined() bool { return shared.Locked(c.table, (*topology.Table).Quarantined) }
 
-// PromotionBlocked returns "behind" or "unconfirmed" if this replica lacks, or may lack, writes
-// that an election must not lose, and otherwise "". override is the option of CLUSTER FAILOVER that
+// PromotionBlocked returns "behind" or "unconfirmed" if this node lacks, or may lack, writes that
+// an election must not lose, and otherwise "". override is the option of CLUSTER FAILOVER that
 // accepts the loss.
 func (c *Cluster) PromotionBlocked() (reason, override string) {
 	rep := c.role.Replicator()
@@ -85,6 +85,9 @@ func (c *Cluster) PromotionBlocked() (reason, override string) {
 	currency := t.Currency(st)
 	if set := t.Settings(); set.ReplicaNoFailover && set.ReplicationAcks == 0 { // never joins the set
 		currency = policy.Current
+	}
+	if s := t.ShardOf(t.Self()); currency == policy.Current && t.Unclean() && s != nil && s.Strict && len(s.Members) > 1 {
+		currency = policy.Unconfirmed
 	}
 	return string(currency), override
 }

@@ -11,9 +11,8 @@ import (
 // Offer is a member's response when its shard needs a new primary.
 type Offer struct {
 	Node slotmap.NodeID
-	// Willing is set if the node may be promoted (cluster-replica-no-failover,
-	// cluster-replica-validity-factor) and has promised to accept nothing more from a primary of
-	// the old epoch or an earlier one.
+	// Willing is set if the node may be promoted and has promised to accept nothing more from a
+	// primary of the old epoch or an earlier one.
 	Willing bool
 	// Unclean is set if the node's machine lost power, so its log may lack the most recent writes
 	// that it acknowledged.

@@ -81,7 +81,7 @@ func (t *Table) MayFailover(mode FailoverMode, unclean bool) error {
 		// TAKEOVER is allowed on a primary that may lack writes, in case the other members, which
 		// may have those writes, are lost.
 	case primary == "" && mode == FailoverForce && s != nil && t.me().Lost:
-		if t.set.ReplicationAcks > 0 || slices.ContainsFunc(s.InSync, func(id slotmap.NodeID) bool { return t.hasData(s, id) }) {
+		if t.set.ReplicationAcks > 0 || slices.ContainsFunc(s.Members, func(id slotmap.NodeID) bool { return id != t.self && t.hasData(s, id) }) {
 			return errLostPrimary
 		}
 	case primary == "":

@@ -3,7 +3,6 @@ package sim
 import (
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -11,7 +10,6 @@ import (
 
 	"github.com/cairndb/cairn/replication"
 	"github.com/cairndb/cairn/server/resp"
-	"github.com/cairndb/cairn/tools/durability"
 	"github.com/cairndb/cairn/tools/poll"
 )
 
@@ -152,19 +150,6 @@ func hideStore(t *testing.T, n *Node) (restore func()) {
 	})
 	return func() {
 		each(func(path, away string) error { return errors.Join(n.Disk.RemoveAll(path), n.Disk.Rename(away, path)) })
-	}
-}
-
-// endWait runs the command that the status prints for a shard that waits for a better copy.
-func endWait(t *testing.T, s *Sim, seed *Node) {
-	t.Helper()
-	status, err := testbed{s}.Status(t.Context(), seed.Addr())
-	m := regexp.MustCompile(`"accept_loss":"cairn cluster failover (\S+) (--force)"`).FindStringSubmatch(string(status))
-	if m == nil {
-		t.Fatalf("the status names no command: %s, %v", status, err)
-	}
-	if err := (testbed{s}).Operate(t.Context(), seed.Addr(), durability.Command{Name: "failover", Nodes: m[1:2], Flag: m[2]}); err != nil {
-		t.Fatal(err)
 	}
 }
 

@@ -1,6 +1,10 @@
 package admin
 
-import "github.com/cairndb/cairn/cluster"
+import (
+	"cmp"
+
+	"github.com/cairndb/cairn/cluster"
+)
 
 // Member describes a node for the rules on promotion and erasure. Its ID is the node's address.
 func (answer *NodeState) Member() cluster.Member {
@@ -28,6 +32,20 @@ func (answer *NodeState) Member() cluster.Member {
 		m.NoData = answer.keys == 0 && (f["master_repl_offset"] == "0" || f["master_sync_in_progress"] == "1")
 	}
 	return m
+}
+
+// MayLackWrites reports whether the node is known, or suspected, to lack acknowledged writes.
+func (answer *NodeState) MayLackWrites() bool {
+	return answer.fields["cluster_data_lost"] != "" || answer.fields["cluster_promotion_blocked"] != ""
+}
+
+// CompareLog returns a positive number if the node's log ends later than other's. A later epoch
+// supersedes a longer log. Standalone nodes, and those that have lost data, report no epoch.
+func (answer *NodeState) CompareLog(other *NodeState) int {
+	if x, y := answer.logEpoch(), other.logEpoch(); x > 0 && y > 0 && x != y {
+		return cmp.Compare(x, y)
+	}
+	return cmp.Compare(answer.number("master_repl_offset"), other.number("master_repl_offset"))
 }
 
 // LinkUp reports whether the node is a replica that streams its primary's log.

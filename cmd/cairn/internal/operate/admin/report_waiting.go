@@ -8,37 +8,40 @@ import (
 // waitReport describes a shard that serves nothing, because its reachable copies may lack writes.
 type waitReport struct {
 	Reason string `json:"reason"`
-	// AcceptLoss is the command that continues with the longest reachable log.
+	// AcceptLoss is the command that continues with the latest reachable log.
 	AcceptLoss string `json:"accept_loss"`
 }
 
 // waitOf returns nil unless a shard waits for a better copy than the reachable ones.
 func (a *assessment) waitOf(s *shardReport) *waitReport {
 	primary := a.byID[s.Primary.ID]
-	lost := primary != nil && primary.number("cluster_data_lost") > 0
-	if !lost && (primary != nil || a.serves(s.Primary)) {
-		return nil
-	}
 	var copies []*NodeState
+	allReachable, anyBlocked := true, false
 	for _, r := range s.Replicas {
 		switch n := a.byID[r.ID]; {
-		case n == nil || n.number("cluster_log_epoch") == 0:
-		case r.PromotionBlocked != "":
-			copies = append(copies, n)
-		case !n.Self().is("nofailover"):
-			return nil
+		case n == nil:
+			allReachable = false
+		case n.logEpoch() == 0:
+		case r.PromotionBlocked == "" && !n.Self().is("nofailover"):
+			return nil // an election can promote it
+		default:
+			copies, anyBlocked = append(copies, n), anyBlocked || r.PromotionBlocked != ""
 		}
 	}
-	reason := "its reachable replicas may lack writes that " + s.Primary.displayName() + " has acknowledged"
-	if lost {
-		copies, reason = append(copies, primary), "its primary has lost data or cannot find its store, and no reachable replica is known to have the data"
-	}
-	if len(copies) == 0 {
+	var reason string
+	switch {
+	case primary == nil && anyBlocked && !a.serves(s.Primary):
+		reason = "its reachable replicas may lack writes that " + s.Primary.displayName() + " has acknowledged"
+	case primary == nil:
+		return nil
+	case primary.number("cluster_data_lost") > 0:
+		copies, reason = append(copies, primary), "its primary has lost data or cannot find its store, and no reachable replica can be elected"
+	case primary.MayLackWrites() && !allReachable: // otherwise the best member is elected
+		copies, reason = append(copies, primary), "its primary may have lost the end of its log, and a member that could have it is down"
+	default:
 		return nil
 	}
-	best := slices.MaxFunc(copies, func(x, y *NodeState) int {
-		return cmp.Compare(x.number("master_repl_offset"), y.number("master_repl_offset"))
-	})
+	best := slices.MaxFunc(copies, (*NodeState).CompareLog)
 	return &waitReport{reason, "cairn cluster failover " + best.Addr + " --" + cmp.Or(best.fields["cluster_promotion_override"], "force")}
 }
 

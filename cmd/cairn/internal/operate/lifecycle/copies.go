@@ -199,9 +199,11 @@ func (v *view) checkForcedPromotion(p *Plan, next, primary *node) {
 	}
 	for _, m := range append(v.replicas(primary), primary) {
 		switch ahead := m.offset() - next.offset(); {
-		case !m.live() || ahead <= 0 || incomplete(m):
-		case incomplete(next) && !m.corrupt():
+		case !m.live() || m.state.CompareLog(next.state) <= 0 || incomplete(m):
+		case next != primary && incomplete(next) && !m.corrupt():
 			p.reject("%s has not completed its sync, so promoting it would erase the data of %s: wait for the sync, or make that node the primary", next, m)
+		case m != primary && ahead <= 0:
+			p.warn("%s has the writes of a later primary, which %s lacks, and discards them. To keep them, promote that replica instead.", m, next)
 		case m != primary:
 			p.warn("%s has %s of writes that %s lacks, and discards them. To keep them, promote that replica instead.", m, human.Bytes(ahead), next)
 		}

@@ -59,13 +59,16 @@ func (o *Operator) Failover(ctx context.Context, f Failover) (*Plan, error) {
 		return o.awaitView(ctx, func(v *view) error { return v.checkPromoted(next.ID) })
 	}
 	switch {
-	case next == primary && f.Mode != "" && next.fields["cluster_data_lost"] != "":
-		p.warn("%s has lost data. Its shard continues with the keys that it still has.", next)
+	case next == primary && f.Mode != "" && next.state.MayLackWrites():
+		p.warn("%s may have lost data. Its shard continues with the keys that it still has.", next)
+		v.checkForcedPromotion(p, next, primary)
 		p.step("failover", next.Addr, fmt.Sprintf("Let %s serve without its lost data", next),
 			func(ctx context.Context) error { return o.send(ctx, next.state.Addr, "CLUSTER", "FAILOVER", f.Mode) })
 	case next == primary && !f.Demote:
 		p.note("%s is already a primary. To promote one of its replicas, name that replica, or pass --demote.", next)
 	case next == primary:
+	case !primary.live() && len(v.liveCopies(primary)) == 0:
+		return nil, v.errPrimaryDown(primary)
 	case f.Mode != "":
 		p.warn("Writes that %s has not received from %s are lost.", next, primary)
 		v.checkForcedPromotion(p, next, primary)

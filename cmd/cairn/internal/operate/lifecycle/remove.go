@@ -156,7 +156,7 @@ func (o *Operator) planHandover(ctx context.Context, p *Plan, v *view, leaving [
 		leaves := slices.Contains(leaving, primary)
 		switch {
 		case !leaves && !slices.ContainsFunc(leaving, func(n *node) bool { return n.Primary == primary.ID }):
-		case !primary.live() && (!leaves || len(staying) == 0):
+		case !primary.live() && (!leaves || len(staying) == 0 || len(v.liveCopies(primary)) == 0):
 			p.reject("%w", v.errPrimaryDown(primary))
 		case !primary.live():
 			o.planAutomaticFailover(p, primary)
@@ -212,11 +212,11 @@ func (o *Operator) checkRemainingReplicas(ctx context.Context, p *Plan, v *view,
 
 // errPrimaryDown explains why the nodes of a shard without a running primary must stay.
 func (v *view) errPrimaryDown(primary *node) error {
-	if replicas := v.liveReplicas(primary); len(replicas) > 0 {
+	if replicas := v.liveCopies(primary); len(replicas) > 0 {
 		return fmt.Errorf("the primary %s does not respond, so its replicas have the only copy of its data: wait for the failover, "+
 			"or run cairn cluster failover %s --force", primary, replicas[0])
 	}
-	return fmt.Errorf("%s owns %s and has no running replica, so its data would be lost: start it, or if its disk is lost, "+
+	return fmt.Errorf("%s owns %s and has no running replica with its data, which would be lost: start it, or if its disk is lost, "+
 		`follow "Recover from loss of a shard" in the manual`, primary, human.Count(primary.Slots, "slot", "slots"))
 }
 

@@ -97,7 +97,7 @@ func (o *Operator) planSuccession(ctx context.Context, p *Plan, v *view, old *no
 	}
 	source, name := primary, fmt.Stringer(primary)
 	if !primary.live() {
-		replicas := v.liveReplicas(primary)
+		replicas := v.liveCopies(primary)
 		if len(replicas) == 0 || primary != old {
 			return v.errPrimaryDown(primary)
 		}

@@ -254,6 +254,11 @@ func (v *view) liveReplicas(primary *node) []*node {
 	return slices.DeleteFunc(v.replicas(primary), func(n *node) bool { return !n.live() })
 }
 
+// liveCopies returns the live replicas that have completed their first sync.
+func (v *view) liveCopies(primary *node) []*node {
+	return slices.DeleteFunc(v.liveReplicas(primary), func(n *node) bool { return n.state.Member().NoData })
+}
+
 // leastReplicatedPrimary returns the live primary with slots that has the fewest live replicas, or
 // nil.
 func (v *view) leastReplicatedPrimary(except []*node) *node {
