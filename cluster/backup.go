@@ -142,7 +142,8 @@ func (c *Cluster) ArchiveBeforeSync(ctx context.Context, common uint64) error {
 		return nil
 	}
 	if err := c.storage.uploadForPrimary(ctx, m, common); err != nil {
-		return unarchivedError("this node", err.Error())
+		return fmt.Errorf("this node %w (%s). It syncs when the backup storage is reachable. To accept a gap in the backup, "+
+			"set backup-max-held to 1 until it has synced", ErrUnarchived, strings.ReplaceAll(err.Error(), "\n", "; "))
 	}
 	return nil
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/replication/backup"
 	"github.com/cairndb/cairn/replication/backup/repo"
+	"github.com/cairndb/cairn/tools/durability"
 	"github.com/cairndb/cairn/tools/poll"
 )
 
@@ -113,7 +114,7 @@ func TestFormerStandalonePrimaryArchivesItsLog(t *testing.T) {
 					}
 					awaitLog(t, lacksLog, old)
 					if event == "accepted gap" {
-						do(t, old, "CONFIG", "SET", "backup-max-held", "1")
+						do(t, added, "CONFIG", "SET", "backup-max-held", "1")
 						awaitLink(t, old)
 						return
 					}
@@ -180,6 +181,16 @@ func TestBacklogOfAFullSync(t *testing.T) {
 		awaitArchived(t, added)
 		time.Sleep(2 * time.Minute)
 		storage.wantRestorable(at)
+	})
+	run("accepted gap", func(t *testing.T, s *Sim) {
+		old, added, _, _ := promoteNewReplica(t, s, above)
+		do(t, old, "CAIRN.SCRUB", "REPAIR")
+		awaitLog(t, "set backup-max-held to 1", old)
+		do(t, old, "CONFIG", "SET", "backup-max-held", "1")
+		poll.Within(t, "the repair has finished", 5*time.Minute, func() bool {
+			status, err := durability.ReadScrubStatus(target([]*Node{old}), old.Addr())
+			return err == nil && status.Succeeded("repair", time.Time{}) == 1
+		})
 	})
 	run("full sync", func(t *testing.T, s *Sim) {
 		old, added, storage, at := promoteNewReplica(t, s, above)
