@@ -38,7 +38,7 @@ func (d Dir) MarkStoreCreated() error {
 // files. Those never suffice, because the latest writes are only in the log. If only the log
 // remains, recovery decides whether it is sufficient.
 func (d Dir) CheckStore() error {
-	if d.has(firstStartFile) {
+	if d.has(firstStartFile) || d.has(ProgressFile) { // the store of a resync in place has no log
 		return nil
 	}
 	names, err := d.FS.List(d.Join(LogDir))
@@ -49,5 +49,6 @@ func (d Dir) CheckStore() error {
 		return nil
 	}
 	return fmt.Errorf("%w: %s has had one, but %s/ is absent or empty: mount its volume or restore a backup; "+
-		"to start without the data, empty the data directory", ErrStoreMissing, d.Path, LogDir)
+		"if only the log is lost, cairn repair-log keeps the older writes; to start without the data, empty the data directory",
+		ErrStoreMissing, d.Path, LogDir)
 }
