@@ -114,7 +114,7 @@ func TestFormerStandalonePrimaryArchivesItsLog(t *testing.T) {
 					}
 					awaitLog(t, lacksLog, old)
 					if event == "accepted gap" {
-						do(t, added, "CONFIG", "SET", "backup-max-held", "1")
+						do(t, old, "CONFIG", "SET", "backup-max-held", "1")
 						awaitLink(t, old)
 						return
 					}
@@ -183,7 +183,7 @@ func TestBacklogOfAFullSync(t *testing.T) {
 		storage.wantRestorable(at)
 	})
 	run("accepted gap", func(t *testing.T, s *Sim) {
-		old, added, _, _ := promoteNewReplica(t, s, above)
+		old, _, _, _ := promoteNewReplica(t, s, above)
 		do(t, old, "CAIRN.SCRUB", "REPAIR")
 		awaitLog(t, "set backup-max-held to 1", old)
 		do(t, old, "CONFIG", "SET", "backup-max-held", "1")

@@ -89,7 +89,11 @@ func TestWaitEndsAfterPowerLoss(t *testing.T) {
 				nodes[i].Start()
 				time.Sleep(electionTime)
 				endWait(t, s, nodes[i])
-				eventually(t, nodes[i], "GET", tagIn(0)) // writes still need a replica
+				if info(t, nodes[i], "cluster", "cluster_lease_ms") == "0" {
+					t.Fatal("the node has no lease")
+				}
+				nodes[1-i].Start() // replies still need a replica
+				checkOldKey(t, nodes)
 			})
 		})
 	}
