@@ -5,7 +5,6 @@ package main
 import (
 	"os"
 	"path/filepath"
-	"regexp"
 	"testing"
 
 	"github.com/cairndb/cairn/tools/testnode"
@@ -24,8 +23,6 @@ func TestAddingAShardWithoutBackupStorage(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	cairn(t, exitOK, "cluster", "add", first.Addr(), added.Addr(), "--yes")
-	if want := regexp.MustCompile("recovery will have a gap.*not a directory"); !want.MatchString(added.Log()) {
-		t.Errorf("the new primary has not logged %q:\n%s", want, added.Log())
-	}
+	out := cairn(t, exitFailure, "cluster", "add", first.Addr(), added.Addr(), "--yes")
+	mentions(t, out, "takes no slots until it is backed up", "not a directory")
 }
