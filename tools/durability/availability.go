@@ -43,6 +43,12 @@ func (r *round) hasCurrentCopy(s shard) bool {
 	return len(sound) == len(s) || slices.ContainsFunc(sound, func(m int) bool { return !r.behind[m] })
 }
 
+// hasOtherCopy is hasCurrentCopy for the shard of the destroyed machine m, without the machines
+// that a command may be adding or erasing.
+func (r *round) hasOtherCopy(m int) bool {
+	return r.hasCurrentCopy(without(r.shardOf(m), r.reserved...))
+}
+
 // voters returns those of the machines that vote, and the size of the Raft group.
 func (r *round) voters(machines []int) (voters []int, total int) {
 	for _, m := range machines {

@@ -67,8 +67,9 @@ type Report struct {
 
 	// maxLoss is the period whose writes a failover may lose, or 0 if there is no bound.
 	maxLoss time.Duration
-	// unsynced lists the writes that power failures may have lost, unless appendfsync is always.
-	unsynced []erasure
+	// destroyed lists erased writes that had no other copy: unsynced ones in a power failure, and
+	// those after the snapshot to which a shard's only current disk is restored.
+	destroyed []erasure
 	// forced holds the members of the shards in which the operator has accepted a larger loss, and
 	// a primary whose erased disk had the only current copy.
 	forced map[int]bool

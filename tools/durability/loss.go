@@ -61,7 +61,7 @@ func checkBounded(acks []*ack, round *Report) error {
 		}
 		owners[slotOf(a.key)] = a.by
 		switch first := tails[a.by]; {
-		case a.fate == undecided || round.forced[a.by] || round.wasUnsynced(a):
+		case a.fate == undecided || round.forced[a.by] || round.wasDestroyed(a):
 		case a.fate == survived:
 			delete(tails, a.by)
 		case first == nil:
@@ -73,8 +73,8 @@ func checkBounded(acks []*ack, round *Report) error {
 	return nil
 }
 
-// wasUnsynced reports whether appendfsync has allowed a power failure to lose a write.
-func (r *Report) wasUnsynced(a *ack) bool { return slices.ContainsFunc(r.unsynced, a.within) }
+// wasDestroyed reports whether a fault, and not a failover, has removed a write's only copy.
+func (r *Report) wasDestroyed(a *ack) bool { return slices.ContainsFunc(r.destroyed, a.within) }
 
 func (a *ack) within(e erasure) bool {
 	return e.machine == a.by && a.at.After(e.from) && a.at.Before(e.to)

@@ -42,7 +42,7 @@ func (r *round) powerOff(m int) error {
 	r.Testbed.PowerOff(m)
 	if !r.syncAlways {
 		r.noteErased(m, time.Now().Add(-unsyncedPeriod))
-		r.report.unsynced = append(r.report.unsynced, r.report.erased[len(r.report.erased)-1])
+		r.noteDestroyed()
 	}
 	return nil
 }
@@ -57,6 +57,11 @@ func (r *round) needsUnsyncedCopies() bool {
 func (r *round) noteErased(m int, since time.Time) {
 	// A reply may still be on its way to the client.
 	r.report.erased = append(r.report.erased, erasure{m, since, time.Now().Add(time.Second)})
+}
+
+// noteDestroyed records that no other machine need have the writes of the latest noteErased.
+func (r *round) noteDestroyed() {
+	r.report.destroyed = append(r.report.destroyed, r.report.erased[len(r.report.erased)-1])
 }
 
 // vanish cuts the power without resetting the connections of the other nodes.

@@ -19,7 +19,7 @@ import (
 func (r *round) awaitRecovery(ctx context.Context, seed int) error {
 	switch m := r.destroyed; {
 	case r.damage == restored:
-		return r.startRestored(ctx)
+		return r.startRestored(ctx, r.hasOtherCopy(m))
 	case r.damage == squeezed:
 		r.damage = resolved
 		return errors.Join(r.awaitSync(ctx, m), r.Testbed.GrowDisk(m))

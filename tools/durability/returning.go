@@ -145,22 +145,28 @@ func (r *round) restoreSnapshot(ctx context.Context) error {
 	}
 	others := r.running(without(r.inUse, m))
 	witnessed := len(r.sound(r.shardOf(m))) == len(r.shardOf(m))-1 && !r.hindered[m] && !r.full[m] && r.hasQuorum()
+	onlyCopy := !witnessed && !r.hasOtherCopy(m)
 	if r.scripted || r.rng.IntN(2) == 0 {
 		err = r.killAll(ctx)
 	}
 	err = errors.Join(err, r.eraseSince(taken, m), r.Testbed.GrowDisk(m))
+	if onlyCopy {
+		r.noteDestroyed()
+	}
 	r.Logf("restoring the snapshot of node%d", m)
 	fs, dir = r.Testbed.DataDir(m)
 	_, cloneErr := vfs.Clone(snapshot, fs, "data", dir, vfs.CloneSync)
 	if err = errors.Join(err, cloneErr, r.start(r.shuffled(others)...)); err != nil || !witnessed {
 		return err
 	}
-	return r.startRestored(ctx)
+	return r.startRestored(ctx, true)
 }
 
-func (r *round) startRestored(ctx context.Context) error {
+// startRestored starts the restored node. Unless mustRejoin is set, its shard may wait for the
+// operator, because no member has the writes that the snapshot lacks.
+func (r *round) startRestored(ctx context.Context, mustRejoin bool) error {
 	r.damage = resolved
-	if err := r.start(r.destroyed); err != nil {
+	if err := r.start(r.destroyed); err != nil || !mustRejoin {
 		return err
 	}
 	return r.awaitSync(ctx, r.destroyed)

@@ -80,8 +80,8 @@ func TestDurabilityScenarios(t *testing.T) {
 	}
 	if soak.Enabled {
 		scripts = append(scripts, "stop-replica,swap-gracefully", "slow-link,stop", "slow-link,restart-all", "restart",
-			"swap-stale", "blackout", "restore", "lag-replica,restore", "forget,kill", "forget-quorum", "tight-resync", "tight-resync+power",
-			"stop-replica,wait,wipe-data")
+			"swap-stale", "blackout", "restore", "lag-replica,restore", "stop-replica,restore", "forget,kill", "forget-quorum",
+			"tight-resync", "tight-resync+power", "stop-replica,wait,wipe-data")
 	}
 	if *oneScript != "" {
 		scripts = strings.Fields(*oneScript)
