@@ -66,8 +66,12 @@ func TestWritesAreNotRecordedWithoutLateInput(t *testing.T) {
 	send(t, blocked, "BLPOP list 0")
 	srv.outlastMargin()
 	poll.Until(t, "a write is not recorded", func() bool {
-		before := srv.writeTimes.anyKey.Load()
-		expect(t, c, "SET k v", "+OK")
-		return srv.writeTimes.anyKey.Load() == before
+		for range 1000 { // the first writes after a pause are recorded, in case it was a freeze
+			before := srv.writeTimes.anyKey.Load()
+			if expect(t, c, "SET k v", "+OK"); srv.writeTimes.anyKey.Load() == before {
+				return true
+			}
+		}
+		return false
 	})
 }
