@@ -115,7 +115,7 @@ func TestUnsyncedReplicaIsNoCopy(t *testing.T) {
 			{Name: "replace", Nodes: []string{primary.Addr(), s.StartNodes(1)[0].Addr()}},
 			{Name: "remove", Nodes: []string{primary.Addr()}},
 		} {
-			if err := (testbed{s}).Operate(t.Context(), seed.Addr(), c); err == nil || !strings.Contains(err.Error(), "no running replica with its data") {
+			if err := (testbed{s}).Operate(t.Context(), seed.Addr(), c); err == nil || !strings.Contains(err.Error(), "no running replica with a copy") {
 				t.Errorf("%s: got %v, want an error that names the cause", c.Name, err)
 			}
 		}

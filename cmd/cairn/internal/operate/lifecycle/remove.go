@@ -216,7 +216,7 @@ func (v *view) errPrimaryDown(primary *node) error {
 		return fmt.Errorf("the primary %s does not respond, so its replicas have the only copy of its data: wait for the failover, "+
 			"or run cairn cluster failover %s --force", primary, replicas[0])
 	}
-	return fmt.Errorf("%s owns %s and has no running replica with its data, which would be lost: start it, or if its disk is lost, "+
+	return fmt.Errorf("%s owns %s and has no running replica with a copy, so its data would be lost: start it, or if its disk is lost, "+
 		`follow "Recover from loss of a shard" in the manual`, primary, human.Count(primary.Slots, "slot", "slots"))
 }
 

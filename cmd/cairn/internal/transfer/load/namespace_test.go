@@ -143,6 +143,7 @@ func TestNamespaceOutlivesFailingCopy(t *testing.T) {
 
 func TestUnknownModuleFailsReplaceCheck(t *testing.T) {
 	c := &replaceCheck{l: &Loader{maxBulkLen: 100}, allowed: map[string]bool{"RESTORE": true}}
+	c.l.restore.l = c.l
 	wantError(t, c.record(restoreCommand("k", "\x07\x81modulety", 0)), "not supported")
 }
 
