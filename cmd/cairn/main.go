@@ -18,6 +18,7 @@ import (
 
 	"github.com/alecthomas/kong"
 
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/loss"
 	"github.com/cairndb/cairn/cmd/cairn/internal/cli/timespec"
 )
 
@@ -84,6 +85,11 @@ cairn cluster status: 0 healthy, 1 degraded, 2 unusable.`
 type output struct {
 	stdout, stderr io.Writer
 	terminal       *terminal // nil if no user can answer questions
+}
+
+// policy returns the policy of a command whose flags accept the given losses.
+func (o *output) policy(accepted map[loss.Option]bool) *loss.Policy {
+	return loss.NewPolicy(func(line string) { fmt.Fprintln(o.stderr, line) }, accepted)
 }
 
 func printJSON(out *output, v any) error {
