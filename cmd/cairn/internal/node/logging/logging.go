@@ -3,6 +3,7 @@
 package logging
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -109,26 +110,40 @@ type logFile struct {
 	path    string
 	mu      sync.Mutex
 	f       *os.File
-	crashes bool // see Log.CaptureCrashes
+	opened  os.FileInfo // identifies f
+	crashes bool        // see Log.CaptureCrashes
 }
 
+// Write appends to the file that has the configured path now. Redis opens its log for each message,
+// so rotation rules that were written for it send no signal.
 func (l *logFile) Write(p []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if current, err := os.Stat(l.path); err != nil || !os.SameFile(current, l.opened) {
+		_ = l.reopenLocked() // the old file is better than none, and the next line tries again
+	}
 	return l.f.Write(p)
 }
 
 func (l *logFile) reopen() error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.reopenLocked()
+}
+
+func (l *logFile) reopenLocked() error {
 	f, err := os.OpenFile(l.path, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 	if err != nil {
 		return err
 	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
+	opened, err := f.Stat()
+	if err != nil {
+		return errors.Join(err, f.Close())
+	}
 	if l.f != nil {
 		_ = l.f.Close() // writes are unbuffered
 	}
-	l.f = f
+	l.f, l.opened = f, opened
 	if l.crashes {
 		return debug.SetCrashOutput(f, debug.CrashOptions{})
 	}
