@@ -101,7 +101,7 @@ groups:
       - alert: CairnClusterDown
         # An empty node beside a working cluster is about to join it, or has just been removed.
         expr: >-
-          redis_cluster_enabled == 1 and redis_cluster_state == 0
+          redis_cluster_enabled == 1 and redis_cluster_state == 0 and on (job, instance) cairn_build_info
           unless (redis_cluster_known_nodes == 1 and redis_cluster_slots_assigned == 0
           and on (job, namespace, app_kubernetes_io_instance) redis_cluster_state == 1)
         for: 1m
@@ -214,7 +214,7 @@ groups:
           summary: "{{ $labels.instance }} has {{ $value | humanize1024 }}B of free disk space"
           description: "Writes are rejected when free space falls below free-space-reserve."
       - alert: CairnReplicaLinkDown
-        expr: redis_master_link_up == 0
+        expr: redis_master_link_up == 0 and on (job, instance) cairn_build_info
         for: 5m
         labels: {severity: ticket}
         annotations:
@@ -235,7 +235,7 @@ groups:
           summary: "{{ $labels.instance }} receives writes faster than its disk can absorb them"
           description: "Compactions are behind, and writes are stalling or soon will. Add shards or use a faster disk."
       - alert: CairnReplicaLags
-        expr: redis_connected_slave_lag_seconds > 10 or cairn_replica_staleness_seconds > 30
+        expr: (redis_connected_slave_lag_seconds > 10 and on (job, instance) cairn_build_info) or cairn_replica_staleness_seconds > 30
         for: 2m
         labels: {severity: ticket}
         annotations:
@@ -277,7 +277,7 @@ groups:
           summary: "The backup of {{ $labels.instance }} has conflicting histories"
           description: "A copy of the node uses the same backup-url, or the shard restarted empty or was rolled back. See cairn backup list URL."
       - alert: CairnClientsRefused
-        expr: increase(redis_rejected_connections_total[5m]) > 0
+        expr: increase(redis_rejected_connections_total[5m]) > 0 and on (job, instance) cairn_build_info
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.instance }} is rejecting connections because maxclients is reached"

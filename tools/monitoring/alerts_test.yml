@@ -149,3 +149,15 @@ tests:
         eval_time: 20m
         exp_samples:
           - {labels: '{alertname="CairnWritesFailing", instance="slow"}', value: 1}
+  - name: The metrics of a Redis exporter raise no alert
+    interval: 1m
+    input_series:
+      - {series: 'redis_cluster_enabled{instance="redis"}', values: 1x20}
+      - {series: 'redis_cluster_state{instance="redis"}', values: 0x20}
+      - {series: 'redis_master_link_up{instance="redis"}', values: 0x20}
+      - {series: 'redis_connected_slave_lag_seconds{instance="redis"}', values: 60x20}
+      - {series: 'redis_rejected_connections_total{instance="redis"}', values: 0+5x20}
+    promql_expr_test:
+      - expr: count by (alertname) (last_over_time(ALERTS{alertstate="firing"}[20m]))
+        eval_time: 20m
+        exp_samples: []
