@@ -17,6 +17,7 @@ type clusterPreStopCmd struct {
 	Pod        string        `required:"" env:"POD_NAME" help:"The name of the node's pod."`
 	Service    string        `required:"" help:"The DNS name of the pods' headless Service."`
 	Wait       time.Duration `default:"5m" help:"How long a pod that will restart waits until the cluster can spare it."`
+	DNSCache   time.Duration `default:"35s" name:"dns-cache" help:"How long clients can keep the old address of a restarted pod."`
 	adminFlags `embed:"" set:"timeout=2s"`
 }
 
@@ -30,21 +31,22 @@ func (c *clusterPreStopCmd) Run(access *accessFlags) error {
 		return err
 	}
 	api, apiErr := kube.InCluster(kube.AccountDir)
+	if apiErr != nil { // failing at once would stop the pod at once
+		api = kube.Unavailable(apiErr)
+	}
 	hook := kube.PreStop{
 		Ordinal: ordinal, Wait: c.Wait,
-		StatefulSet: func(ctx context.Context) (*kube.StatefulSet, error) {
-			if apiErr != nil { // failing at once would stop the pod at once
-				return nil, apiErr
-			}
-			return api.StatefulSet(ctx, name)
-		},
-		Node: func(ctx context.Context) kube.Node { return describePod(client.Node(ctx, addrs[0])) },
+		StatefulSet: func(ctx context.Context) (*kube.StatefulSet, error) { return api.StatefulSet(ctx, name) },
+		Node:        func(ctx context.Context) kube.Node { return describePod(client.Node(ctx, addrs[0])) },
 		ServiceDeleted: func(ctx context.Context) bool {
 			_, err := net.DefaultResolver.LookupHost(ctx, c.Service)
 			failure, ok := errors.AsType[*net.DNSError](err)
 			return ok && failure.IsNotFound
 		},
-		SafeToStop: func(ctx context.Context) error { return client.SafeToStop(ctx, addrs[0]) },
+		Check: func(ctx context.Context) kube.StopCheck {
+			return kube.StopCheck(client.CheckStop(ctx, addrs[0], c.DNSCache))
+		},
+		Turns: api.Turns(name),
 	}
 	ctx, stop := interruptible()
 	defer stop()

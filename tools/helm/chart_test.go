@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	apps "k8s.io/api/apps/v1"
+	coordination "k8s.io/api/coordination/v1"
 	core "k8s.io/api/core/v1"
 	policy "k8s.io/api/policy/v1"
 	rbac "k8s.io/api/rbac/v1"
@@ -78,7 +79,7 @@ func decode(t *testing.T, values map[string]any) (objects, error) {
 			"Secret": &core.Secret{}, "Service": &core.Service{}, "StatefulSet": &apps.StatefulSet{},
 			"ConfigMap": &core.ConfigMap{}, "ServiceAccount": &core.ServiceAccount{}, "ServiceMonitor": &map[string]any{},
 			"Role": &rbac.Role{}, "RoleBinding": &rbac.RoleBinding{},
-			"PodDisruptionBudget": &policy.PodDisruptionBudget{}, "Deployment": &apps.Deployment{},
+			"PodDisruptionBudget": &policy.PodDisruptionBudget{}, "Deployment": &apps.Deployment{}, "Lease": &coordination.Lease{},
 		}[head.Kind]
 		if err := yaml.UnmarshalStrict([]byte(part), object); err != nil {
 			t.Fatalf("%v\n%s", err, part)
@@ -94,7 +95,7 @@ func TestOneShard(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range []string{"Service db", "Service db-nodes", "PodDisruptionBudget db"} {
+	for _, name := range []string{"Service db", "Service db-nodes", "PodDisruptionBudget db", "Lease db-stop"} {
 		if all[name] == nil {
 			t.Errorf("there is no %s", name)
 		}
@@ -160,7 +161,7 @@ func TestSecuritySettings(t *testing.T) {
 	}
 	for account, pod := range map[string]core.PodSpec{"backups": all.nodes().Spec, "db-reconciler": all.reconciler().Spec} {
 		s := pod.SecurityContext
-		if pod.ServiceAccountName != account || *s.RunAsUser != 1234 || s.FSGroup != nil ||
+		if pod.ServiceAccountName != account || *s.RunAsUser != 1234 || s.FSGroup != nil || *s.FSGroupChangePolicy != core.FSGroupChangeOnRootMismatch ||
 			s.SeccompProfile.Type != core.SeccompProfileTypeRuntimeDefault || !*pod.Containers[0].SecurityContext.ReadOnlyRootFilesystem {
 			t.Errorf("service account %q, security context %v", pod.ServiceAccountName, s)
 		}
@@ -177,7 +178,8 @@ func TestAvailability(t *testing.T) {
 	pod := all["StatefulSet db"].(*apps.StatefulSet).Spec.Template.Spec
 	node := pod.Containers[0]
 	hook := strings.Join(node.Lifecycle.PreStop.Exec.Command, " ")
-	if hook != "/usr/bin/cairn cluster pre-stop 6379 --user=default --service=db-nodes.data.svc.cluster.local --wait=60s" || *pod.TerminationGracePeriodSeconds < 86400 ||
+	if hook != "/usr/bin/cairn cluster pre-stop 6379 --user=default --service=db-nodes.data.svc.cluster.local --wait=60s --dns-cache=35s" ||
+		*pod.TerminationGracePeriodSeconds < 86400 ||
 		*node.LivenessProbe.TerminationGracePeriodSeconds != 180 {
 		t.Errorf("preStop is %q, with a grace period of %d s", hook, *pod.TerminationGracePeriodSeconds)
 	}

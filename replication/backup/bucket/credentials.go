@@ -8,14 +8,16 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/minio/minio-go/v7/pkg/credentials"
 )
 
-// credentialChain finds S3 credentials where the AWS tools do: in the environment, in the
-// credentials file and, only if role is set, from the machine's IAM role. The role is never queried
-// by default, because without a metadata service the request would go to an unrelated host.
+// credentialChain finds S3 credentials in a directory of secrets, and then where the AWS tools do:
+// in the environment, in the credentials file and, only if role is set, from the machine's IAM
+// role. The role is never queried by default, because without a metadata service the request would
+// go to an unrelated host.
 type credentialChain struct {
 	role bool
 	from credentials.Provider // source of the last credentials; tracks their expiry
@@ -24,6 +26,11 @@ type credentialChain struct {
 // metadataEndpointVar is the environment variable that overrides the address of the instance
 // metadata service, as in the AWS tools.
 const metadataEndpointVar = "AWS_EC2_METADATA_SERVICE_ENDPOINT"
+
+// credentialsDirVar names a directory with one file for each of the environment variables of an
+// access key, such as a mounted Kubernetes Secret. Unlike the environment, it can change while the
+// process runs.
+const credentialsDirVar = "CAIRN_S3_CREDENTIALS_DIR"
 
 // deniedError is an ErrDenied with its own message.
 type deniedError string
@@ -34,13 +41,12 @@ func (deniedError) Is(target error) bool { return target == ErrDenied }
 const errNoCredentials = deniedError("no credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or write them to the AWS credentials file (AWS_SHARED_CREDENTIALS_FILE, AWS_PROFILE); role=yes in the URL uses the machine's IAM role")
 
 func (k *credentialChain) RetrieveWithCredContext(cc *credentials.CredContext) (credentials.Value, error) {
-	id, secret := os.Getenv("AWS_ACCESS_KEY_ID"), os.Getenv("AWS_SECRET_ACCESS_KEY")
-	switch {
-	case id != "" && secret != "":
-		k.from = &credentials.Static{}
-		return credentials.Value{AccessKeyID: id, SecretAccessKey: secret, SessionToken: os.Getenv("AWS_SESSION_TOKEN")}, nil
-	case id != "" || secret != "":
-		return credentials.Value{}, deniedError("only one of AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY is set")
+	dir := os.Getenv(credentialsDirVar)
+	for _, lookup := range []func(string) (string, error){secretFiles(dir).lookup, lookupEnv} {
+		if v, err := accessKey(lookup); err != nil || v.AccessKeyID != "" {
+			k.from = &credentials.Static{}
+			return v, err
+		}
 	}
 	if path := credentialsFile(); path != "" {
 		k.from = &credentials.FileAWSCredentials{Filename: path}
@@ -52,6 +58,10 @@ func (k *credentialChain) RetrieveWithCredContext(cc *credentials.CredContext) (
 			return v, nil
 		}
 	}
+	if !k.role && dir != "" {
+		return credentials.Value{}, deniedError(fmt.Sprintf("no credentials: %s has no files named AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY; "+
+			"if it is a Kubernetes Secret, check that the Secret exists and has those keys", dir))
+	}
 	if !k.role {
 		return credentials.Value{}, errNoCredentials
 	}
@@ -61,6 +71,36 @@ func (k *credentialChain) RetrieveWithCredContext(cc *credentials.CredContext) (
 		return v, fmt.Errorf("the machine's role: %w", err)
 	}
 	return v, nil
+}
+
+// accessKey returns the access key in the variables that lookup provides. It is empty if none is set.
+func accessKey(lookup func(name string) (string, error)) (credentials.Value, error) {
+	id, idErr := lookup("AWS_ACCESS_KEY_ID")
+	secret, secretErr := lookup("AWS_SECRET_ACCESS_KEY")
+	token, tokenErr := lookup("AWS_SESSION_TOKEN")
+	if err := cmp.Or(idErr, secretErr, tokenErr); err != nil {
+		return credentials.Value{}, deniedError("failed to read the credentials: " + err.Error())
+	}
+	if (id == "") != (secret == "") {
+		return credentials.Value{}, deniedError("only one of AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY is set")
+	}
+	return credentials.Value{AccessKeyID: id, SecretAccessKey: secret, SessionToken: token}, nil
+}
+
+func lookupEnv(name string) (string, error) { return os.Getenv(name), nil }
+
+// secretFiles is the directory of credentialsDirVar, or "".
+type secretFiles string
+
+func (dir secretFiles) lookup(name string) (string, error) {
+	if dir == "" {
+		return "", nil
+	}
+	text, err := os.ReadFile(filepath.Join(string(dir), name))
+	if errors.Is(err, fs.ErrNotExist) {
+		return "", nil
+	}
+	return strings.TrimSpace(string(text)), err
 }
 
 // stsProxy chooses the proxy for requests to STS.

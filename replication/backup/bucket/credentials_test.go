@@ -8,8 +8,10 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -39,6 +41,42 @@ func signedBy(t *testing.T, refused func(key string) bool) (address string, keys
 
 // TestCredentials checks the order of credential sources, and that rejected credentials are
 // reloaded.
+func TestCredentialsDirectory(t *testing.T) {
+	dir := t.TempDir()
+	write := func(name, text string) {
+		t.Helper()
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text+"\n"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	var revoked atomic.Bool
+	address, keys := signedBy(t, func(key string) bool { return key == "OLD" && revoked.Load() })
+	t.Setenv("CAIRN_S3_CREDENTIALS_DIR", dir)
+	write("AWS_ACCESS_KEY_ID", "OLD")
+	write("AWS_SECRET_ACCESS_KEY", "s")
+	b := open(t, address, bucket.Options{})
+	put(t, b, "a", "x")
+	write("AWS_ACCESS_KEY_ID", "NEW")
+	revoked.Store(true)
+	if _, err := b.Put(t.Context(), "b", strings.NewReader("x"), 1); !errors.Is(err, bucket.ErrDenied) {
+		t.Errorf("with the revoked key: %v", err)
+	}
+	put(t, b, "b", "x")
+	if got := slices.Compact(keys()); !slices.Equal(got, []string{"OLD", "NEW"}) {
+		t.Errorf("signed by %q", got)
+	}
+
+	t.Setenv("AWS_ACCESS_KEY_ID", "")
+	t.Setenv("AWS_SECRET_ACCESS_KEY", "")
+	t.Setenv("HOME", dir)
+	dir = t.TempDir()
+	t.Setenv("CAIRN_S3_CREDENTIALS_DIR", dir)
+	write("accessKey", "misnamed")
+	if _, err := bucket.Open(address, bucket.Options{}); !errors.Is(err, bucket.ErrDenied) || !strings.Contains(err.Error(), dir) {
+		t.Errorf("with a misnamed file: %v", err)
+	}
+}
+
 func TestCredentials(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "credentials")
 	write := func(key string) {

@@ -21,7 +21,7 @@ const (
 func Credentials() {
 	for name, value := range map[string]string{
 		"AWS_ACCESS_KEY_ID": KeyID, "AWS_SECRET_ACCESS_KEY": Secret, "AWS_SESSION_TOKEN": "",
-		"AWS_SHARED_CREDENTIALS_FILE": "", "AWS_PROFILE": "",
+		"AWS_SHARED_CREDENTIALS_FILE": "", "AWS_PROFILE": "", "CAIRN_S3_CREDENTIALS_DIR": "",
 		// Point the metadata service at a closed local port, in case a test queries it by accident.
 		"AWS_EC2_METADATA_SERVICE_ENDPOINT":  "http://127.0.0.1:1",
 		"AWS_CONTAINER_CREDENTIALS_FULL_URI": "", "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI": "", "AWS_WEB_IDENTITY_TOKEN_FILE": "",

@@ -50,6 +50,19 @@ func TestLoseEachHost(t *testing.T) {
 	}
 }
 
+// TestDrainAllHosts deletes all pods at once, as a drain that bypasses the disruption budget does.
+func TestDrainAllHosts(t *testing.T) {
+	s := shape{1, 2}
+	r, w := deploy(t, s)
+	pods := r.nodes()
+	r.ns.Must("kubectl", "delete", "pods", "--wait=false", "--selector="+r.selector())
+	for _, p := range pods {
+		until(t, p.Name+" is replaced", p.Gone)
+	}
+	r.awaitShape(s)
+	w.checkOnline("drain of all hosts")
+}
+
 func TestSwapAddresses(t *testing.T) {
 	r, w := deploy(t, shape{1, 2})
 	ips := powerOff(r.nodes())

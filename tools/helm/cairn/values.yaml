@@ -32,7 +32,10 @@ zones: false
 requireSeparateZones: true
 
 # How long a stopping pod waits for other voters and for the members of its shard to recover.
+# The last running pod of a shard waits longer, for up to drainSeconds.
 stopWaitSeconds: 300
+# How long the cluster's DNS caches an answer. A primary stops only when its replicas are older than that.
+dnsCacheSeconds: 30
 # How long a pod that a scale-in has deleted keeps serving while it waits to be drained.
 drainSeconds: 604800
 updateStrategy:
@@ -72,7 +75,7 @@ tls:
   migration: "" # to enable TLS on a running release: listen, then prefer, then require
 
 # Continuous backup: see docs/guides/backup.md. credentials is the name of a Secret whose keys are
-# environment variables, such as AWS_ACCESS_KEY_ID.
+# environment variables, such as AWS_ACCESS_KEY_ID. Running pods pick up a new access key.
 backup:
   url: ""
   recipients: ""

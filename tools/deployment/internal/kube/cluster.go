@@ -15,6 +15,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"sync"
 	"sync/atomic"
 	"time"
 )
@@ -49,7 +50,8 @@ type Cluster struct {
 	services   cache[service]
 	slices     cache[endpointSlice]
 
-	serial atomic.Uint32 // makes names and addresses unique
+	dnsCache sync.Map      // of dnsAnswer, by name
+	serial   atomic.Uint32 // makes names and addresses unique
 }
 
 // Start starts the cluster, and makes its DNS server the resolver of this process.

@@ -7,6 +7,7 @@ import (
 	"net"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/miekg/dns"
 )
@@ -30,7 +31,7 @@ func (c *Cluster) serveDNS() error {
 func (c *Cluster) answer(w dns.ResponseWriter, query *dns.Msg) {
 	reply, question := new(dns.Msg).SetReply(query), query.Question[0]
 	reply.Authoritative, reply.Compress = true, true
-	ips := c.resolve(strings.ToLower(question.Name))
+	ips := c.resolveCached(strings.ToLower(question.Name))
 	if len(ips) == 0 {
 		reply.Rcode = dns.RcodeNameError
 	}
@@ -41,6 +42,24 @@ func (c *Cluster) answer(w dns.ResponseWriter, query *dns.Msg) {
 		}
 	}
 	_ = w.WriteMsg(reply) // the client retries
+}
+
+// dnsCacheTime is how long CoreDNS keeps an answer in the default configuration of kubeadm.
+const dnsCacheTime = 30 * time.Second
+
+type dnsAnswer struct {
+	ips  []string
+	time time.Time
+}
+
+// resolveCached repeats recent answers, including negative ones.
+func (c *Cluster) resolveCached(name string) []string {
+	if cached, ok := c.dnsCache.Load(name); ok && time.Since(cached.(dnsAnswer).time) < dnsCacheTime {
+		return cached.(dnsAnswer).ips
+	}
+	ips := c.resolve(name)
+	c.dnsCache.Store(name, dnsAnswer{ips, time.Now()})
+	return ips
 }
 
 // resolve returns the addresses of [HOSTNAME.]SERVICE.NAMESPACE.svc.cluster.local.

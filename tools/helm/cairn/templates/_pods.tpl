@@ -46,7 +46,9 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 
 {{- /* The settings that all pods share. */ -}}
 {{- define "cairn.pod" -}}
-securityContext: {{- toYaml .Values.podSecurityContext | nindent 2 }}
+{{- /* By default, the kubelet changes the owner of every file at each mount. A voter then takes its
+       files for a restored copy, and grants no leases during its quiet period. */ -}}
+securityContext: {{- merge (deepCopy (.Values.podSecurityContext | default dict)) (dict "fsGroupChangePolicy" "OnRootMismatch") | toYaml | nindent 2 }}
 {{- with .Values.priorityClassName }}
 priorityClassName: {{ . | quote }}
 {{- end }}

@@ -26,12 +26,15 @@
       valueFrom:
         fieldRef: {fieldPath: metadata.name}
     {{- include "cairn.access" . | nindent 4 }}
+    {{- if include "cairn.restoreCredentials" . }}
+    - {name: CAIRN_S3_CREDENTIALS_DIR, value: /etc/cairn/s3}
+    {{- end }}
     {{- with .Values.extraEnv }}
     {{- toYaml . | nindent 4 }}
     {{- end }}
   envFrom:
     - configMapRef: {name: {{ .Release.Name }}-restore}
-    {{- with .Values.restore.credentials | default .Values.backup.credentials }}
+    {{- with include "cairn.restoreCredentials" . }}
     - secretRef: {name: {{ quote . }}, optional: true}
     {{- end }}
   terminationMessagePolicy: FallbackToLogsOnError
@@ -44,6 +47,9 @@
     {{- if .Values.restore.identity }}
     - {name: restore-identity, mountPath: /etc/cairn/restore, readOnly: true}
     {{- end }}
+    {{- if include "cairn.restoreCredentials" . }}
+    - {name: restore-credentials, mountPath: /etc/cairn/s3, readOnly: true}
+    {{- end }}
     {{- include "cairn.mounts" . | nindent 4 }}
     {{- with .Values.extraVolumeMounts }}
     {{- toYaml . | nindent 4 }}
@@ -51,10 +57,18 @@
 {{- end }}
 {{- end }}
 
+{{- define "cairn.restoreCredentials" -}}
+{{ .Values.restore.credentials | default .Values.backup.credentials | default "" }}
+{{- end }}
+
 {{- define "cairn.restoreVolumes" -}}
-{{- if and (.Values.restore).url (.Values.restore).identity -}}
-- name: restore-identity
-  secret: {secretName: {{ quote .Values.restore.identity }}, defaultMode: 0440, optional: true}
+{{- if (.Values.restore).url }}
+{{- range $name, $secret := dict "identity" .Values.restore.identity "credentials" (include "cairn.restoreCredentials" .) }}
+{{- with $secret }}
+- name: restore-{{ $name }}
+  secret: {secretName: {{ quote . }}, defaultMode: 0440, optional: true}
+{{- end }}
+{{- end }}
 {{- end }}
 {{- end }}
 

@@ -94,6 +94,9 @@ spec:
               valueFrom:
                 fieldRef: {fieldPath: spec.nodeName}
             {{- include "cairn.access" . | nindent 12 }}
+            {{- if .Values.backup.credentials }}
+            - {name: CAIRN_S3_CREDENTIALS_DIR, value: /etc/cairn/s3}
+            {{- end }}
             {{- with .Values.extraEnv }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
@@ -132,7 +135,7 @@ spec:
           # Delays a restart until the cluster can spare this node, and a scale-in until it is drained.
           lifecycle:
             preStop:
-              exec: {command: [/usr/bin/cairn, cluster, pre-stop, {{ $port }}, --user=default, --service={{ include "cairn.domain" . }}, "--wait={{ int .Values.stopWaitSeconds }}s"]}
+              exec: {command: [/usr/bin/cairn, cluster, pre-stop, {{ $port }}, --user=default, --service={{ include "cairn.domain" . }}, "--wait={{ int .Values.stopWaitSeconds }}s", "--dns-cache={{ add (dig "dnsCacheSeconds" 30 .Values.AsMap) 5 }}s"]}
           {{- with .Values.resources }}
           resources: {{- toYaml . | nindent 12 }}
           {{- end }}
@@ -141,6 +144,9 @@ spec:
             - {name: conf, mountPath: /etc/cairn/conf, readOnly: true}
             - {name: tmp, mountPath: /tmp}
             - {name: bus-secret, mountPath: /etc/cairn/bus, readOnly: true}
+            {{- if .Values.backup.credentials }}
+            - {name: backup-credentials, mountPath: /etc/cairn/s3, readOnly: true}
+            {{- end }}
             {{- include "cairn.mounts" . | nindent 12 }}
             {{- with .Values.extraVolumeMounts }}
             {{- toYaml . | nindent 12 }}
@@ -151,6 +157,10 @@ spec:
         - name: tmp
           emptyDir: {}
         {{- include "cairn.secretVolume" (list . "bus-secret") | nindent 8 }}
+        {{- with .Values.backup.credentials }}
+        - name: backup-credentials
+          secret: {secretName: {{ quote . }}, defaultMode: 0440}
+        {{- end }}
         {{- include "cairn.volumes" . | nindent 8 }}
         {{- include "cairn.restoreVolumes" . | nindent 8 }}
         {{- with .Values.extraVolumes }}

@@ -56,6 +56,11 @@ rules:
     resources: [statefulsets]
     resourceNames: [{{ quote .Release.Name }}]
     verbs: [get]
+  # Stopping pods take turns.
+  - apiGroups: [coordination.k8s.io]
+    resources: [leases]
+    resourceNames: [{{ .Release.Name }}-stop]
+    verbs: [get, patch]
 {{- range $role, $account := dict "reconciler" (print .Release.Name "-reconciler") "nodes" (.Values.serviceAccountName | default "default") }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1

@@ -35,3 +35,10 @@ spec:
   maxUnavailable: 1
   selector:
     matchLabels: {{- include "cairn.labels" . | nindent 6 }}
+---
+# Some tools delete pods despite the budget, so their preStop hooks also take turns through this Lease.
+apiVersion: coordination.k8s.io/v1
+kind: Lease
+metadata:
+  name: {{ .Release.Name }}-stop
+  labels: {{- include "cairn.labels" . | nindent 4 }}

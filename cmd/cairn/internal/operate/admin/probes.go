@@ -2,10 +2,8 @@ package admin
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net"
-	"slices"
 	"strings"
 
 	"github.com/cairndb/cairn/server/wire"
@@ -74,55 +72,4 @@ func (a *Client) findCluster(ctx context.Context, seeds []string) string {
 		}
 	}
 	return ""
-}
-
-// SafeToStop returns an error if stopping the node now would make the Raft group lose its quorum,
-// or if another member of the node's shard is unavailable. A standalone node is always safe to
-// stop.
-func (a *Client) SafeToStop(ctx context.Context, addr string) error {
-	client := *a
-	client.AllowStandalone = true
-	self := client.Node(ctx, addr)
-	if self.Err != nil || self.standalone {
-		return self.Err
-	}
-	answers := []NodeState{self}
-	return stopRisk(&self, a.queryAll(ctx, undiscovered(answers, map[string]bool{self.Self().ID: true})))
-}
-
-func stopRisk(self *NodeState, others []NodeState) error {
-	me := self.Self()
-	shard := me.Primary
-	if shard == "" {
-		shard = me.ID
-	}
-	// A node that answers clients but not the cluster bus can neither vote nor be promoted.
-	for _, peer := range self.Peers() {
-		if peer.Failing {
-			others = slices.DeleteFunc(slices.Clone(others), func(o NodeState) bool { return o.Self().ID == peer.ID })
-		}
-	}
-	var risks []error
-	for _, n := range self.nodes {
-		if n.ID == me.ID || n.ID != shard && n.Primary != shard {
-			continue
-		}
-		i := slices.IndexFunc(others, func(o NodeState) bool { return o.Err == nil && o.Self().ID == n.ID })
-		if i < 0 || n.Primary != "" && others[i].fields["master_link_status"] != "up" {
-			risks = append(risks, fmt.Errorf("%s, of the same shard, is unreachable or not in sync", n.addr))
-		}
-	}
-	// With fewer than three voters stopping any of them loses the quorum, so waiting cannot help.
-	if voters := int(self.number("cluster_group_voters")); voters >= 3 && self.Votes(self) {
-		left := 0
-		for i := range others {
-			if others[i].Votes(self) && others[i].number("cluster_group_silence_ms") <= 0 {
-				left++
-			}
-		}
-		if left <= voters/2 {
-			risks = append(risks, fmt.Errorf("only %d of %d voters would remain, which is no quorum", left, voters))
-		}
-	}
-	return errors.Join(risks...)
 }

@@ -39,7 +39,11 @@ const (
 type Client struct {
 	server, namespace, tokenFile string
 	http                         *http.Client
+	err                          error // fails every request
 }
+
+// Unavailable returns a client whose requests fail with err.
+func Unavailable(err error) *Client { return &Client{err: err} }
 
 // InCluster returns a client for the pod's own namespace, with the credentials in dir.
 func InCluster(dir string) (*Client, error) {
@@ -97,6 +101,9 @@ func (c *Client) patch(ctx context.Context, path, kind string, patch, result any
 
 // do sends a request, and decodes the response into result unless that is nil.
 func (c *Client) do(ctx context.Context, method, path, contentType string, body []byte, result any) error {
+	if c.err != nil {
+		return c.err
+	}
 	token, err := os.ReadFile(c.tokenFile) // the kubelet renews it
 	if err != nil {
 		return err

@@ -70,7 +70,7 @@ func TestScaleIsConditionalAndKeepsNoOwnership(t *testing.T) {
 func TestVolumesOnlyGrow(t *testing.T) {
 	claims := map[string]string{}
 	for i, size := range []string{"20G", "20480Mi", "1Ti", "1181116006400m", "30e9"} {
-		claims[fmt.Sprint("data-db-", i+1)] = `{"status": {"phase": "Bound"}, "spec": {"resources": {"requests": {"storage": "` + size + `"}}}}`
+		claims[fmt.Sprint("data-db-", i+1)] = `{"status": {"phase": "Bound", "capacity": {"storage": "` + size + `"}}, "spec": {"resources": {"requests": {"storage": "` + size + `"}}}}`
 	}
 	c, changes := serve(t, claims)
 	set := statefulSet(6, 6)
@@ -78,6 +78,33 @@ func TestVolumesOnlyGrow(t *testing.T) {
 	grown, err := c.GrowVolumes(t.Context(), set, "20Gi")
 	if !slices.Equal(grown, []string{"data-db-1", "data-db-4"}) || len(changes()) != 2 || err == nil || !strings.Contains(err.Error(), "data-db-0") {
 		t.Errorf("%q, %v", grown, err)
+	}
+}
+
+func TestFailedGrowthIsNotDone(t *testing.T) {
+	const claim = `{"spec": {"resources": {"requests": {"storage": "50Gi"}}}, "status": {"phase": "Bound", "capacity": {"storage": "10Gi"},
+		"allocatedResourceStatuses": {"storage": "ControllerResizeInfeasible"},
+		"conditions": [{"type": "ControllerResizeError", "status": "True", "message": "quota exceeded"}]}}`
+	c, changes := serve(t, map[string]string{"data-db-0": claim})
+	set := statefulSet(1, 1)
+	set.Metadata.Name = "db"
+	for size, wantChanges := range map[string]int{"50Gi": 0, "20Gi": 1} {
+		_, err := c.GrowVolumes(t.Context(), set, size)
+		if got := changes(); len(got) != wantChanges || err == nil || !strings.Contains(err.Error(), "10Gi; ControllerResizeError: quota exceeded") {
+			t.Errorf("%s: %q, %v", size, got, err)
+		}
+	}
+}
+
+func TestTurnIsTakenConditionally(t *testing.T) {
+	c, changes := serve(t, map[string]string{"db-stop": `{"metadata": {"resourceVersion": "7"}, "spec": {"holderIdentity": "a"}}`})
+	turn, err := c.Turns("db").Current(t.Context())
+	if err == nil {
+		err = c.Turns("db").Take(t.Context(), turn, "b")
+	}
+	const want = `PATCH db-stop {"metadata":{"resourceVersion":"7"},"spec":{"holderIdentity":"b"}}`
+	if got := changes(); err != nil || turn.Spec.HolderIdentity != "a" || !slices.Equal(got, []string{want}) {
+		t.Errorf("%+v, %q, %v", turn, got, err)
 	}
 }
 

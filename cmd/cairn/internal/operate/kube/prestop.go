@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/cairndb/cairn/engine/wake"
@@ -16,14 +17,23 @@ type Node struct {
 	Hung      bool
 }
 
+// StopCheck describes what stopping the node would do to its cluster.
+type StopCheck struct {
+	RunID   string   // of the node's process
+	Running []string // the run IDs of the other nodes that respond
+	Risk    error    // nil if the cluster can spare the node
+	Last    bool     // the node's shard has other members, and none of them runs
+}
+
 const (
 	preStopPoll = 2 * time.Second
 	// eraseWait is how long a forgotten node waits for the reconciler to erase it.
 	eraseWait = 30 * time.Second
 	// hangWait replaces the liveness probe, which the kubelet stops for a terminating pod.
 	hangWait = 3 * time.Minute
-	// turnLength exceeds the time from a successful check until the node has stopped responding.
-	turnLength = 15 * time.Second
+	// stagger separates pods that cannot reach the Lease. It exceeds the usual time from a check
+	// until the node has stopped responding.
+	stagger = 15 * time.Second
 )
 
 // PreStop decides when a terminating pod may stop. Kubernetes deletes surplus pods as soon as the
@@ -31,13 +41,15 @@ const (
 // depend on the reconciler.
 type PreStop struct {
 	Ordinal int
-	// Wait limits the wait for SafeToStop. Only the pod's grace period limits the wait for a drain.
+	// Wait limits the wait for a degraded cluster. Only the pod's grace period limits the wait for
+	// a drain, for a turn, and for a second pod of the shard.
 	Wait        time.Duration
 	StatefulSet func(context.Context) (*StatefulSet, error)
 	Node        func(context.Context) Node
 	// ServiceDeleted reports whether DNS denies that the headless Service exists.
 	ServiceDeleted func(context.Context) bool
-	SafeToStop     func(context.Context) error
+	Check          func(context.Context) StopCheck
+	Turns          Turns
 }
 
 // ErrHung means that the node has stopped responding, and may not react to SIGTERM either.
@@ -46,10 +58,10 @@ var ErrHung = errors.New("the node does not respond")
 // Run returns when the pod may stop, or with the reason why it should not after Wait.
 func (p *PreStop) Run(ctx context.Context) error {
 	var set *StatefulSet // the last one read; it stays valid while the API is unavailable
-	var held bool
+	var queue waiter
 	var forgotten time.Duration
 	responded := time.Now()
-	for deadline := time.Now().Add(p.Wait); ; {
+	for {
 		node := p.Node(ctx)
 		if !node.Hung {
 			responded = time.Now()
@@ -77,18 +89,9 @@ func (p *PreStop) Run(ctx context.Context) error {
 				return nil
 			}
 		case set != nil && !set.keeps(p.Ordinal):
-			held, deadline = true, time.Time{}
+			queue = waiter{}
 		default:
-			if deadline.IsZero() {
-				deadline = time.Now().Add(p.Wait + round(set))
-			}
-			if held && !p.hasTurn(set) {
-				break
-			}
-			if err == nil {
-				err = p.SafeToStop(ctx)
-			}
-			if err == nil || time.Now().After(deadline) {
+			if done, err := p.tryToStop(ctx, &queue, err); done {
 				return err
 			}
 		}
@@ -98,13 +101,36 @@ func (p *PreStop) Run(ctx context.Context) error {
 	}
 }
 
-// round returns the time in which each pod has one turn.
-func round(set *StatefulSet) time.Duration {
-	return time.Duration(set.Wanted()) * turnLength
+// waiter is the state of a pod that waits to restart.
+type waiter struct {
+	turn  string    // the last version of the Lease
+	since time.Time // when that version was first read
 }
 
-// hasTurn keeps the pods of a canceled scale-in from all finding it safe to restart at once.
-func (p *PreStop) hasTurn(set *StatefulSet) bool {
-	elapsed := time.Duration(time.Now().UnixNano())%round(set) - time.Duration(p.Ordinal)*turnLength
-	return elapsed >= 0 && elapsed < turnLength/3
+// tryToStop reports whether the pod may stop now and, if so, the risk that it takes. setErr is set
+// if it is unknown whether the pod will restart.
+func (p *PreStop) tryToStop(ctx context.Context, w *waiter, setErr error) (done bool, risk error) {
+	// The Lease is read first, so Take fails if any pod was allowed to stop during the check.
+	turn, turnErr := p.Turns.Current(ctx)
+	if turnErr == nil && turn.Metadata.ResourceVersion != w.turn {
+		*w = waiter{turn: turn.Metadata.ResourceVersion} // every pod gets Wait to return
+	}
+	if w.since.IsZero() {
+		w.since = time.Now()
+	}
+	check := p.Check(ctx)
+	risk = errors.Join(setErr, turnErr, check.Risk)
+	anotherIsStopping := turnErr == nil && slices.Contains(check.Running, turn.Spec.HolderIdentity)
+	keepsShardAlive := check.Last && !p.ServiceDeleted(ctx)
+	if keepsShardAlive || anotherIsStopping || risk != nil && time.Since(w.since) < p.Wait {
+		return false, nil
+	}
+	if turnErr == nil {
+		turnErr = p.Turns.Take(ctx, turn, check.RunID)
+		if turnErr == nil || hasStatus(turnErr, http.StatusConflict) {
+			return turnErr == nil, risk
+		}
+		risk = errors.Join(risk, turnErr)
+	}
+	return time.Since(w.since) >= p.Wait+time.Duration(p.Ordinal)*stagger, risk
 }
