@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/cairndb/cairn/cmd/cairn/internal/remote"
 	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/engine/wake"
 	"github.com/cairndb/cairn/server/resp"
@@ -44,7 +45,7 @@ func (s *session) isRejection(o *op, text string) bool {
 	switch errorCode(text) {
 	case "MOVED", "ASK":
 		return true
-	case scriptErrorCode:
+	case remote.ScriptErrorCode:
 		return o.effect&runsScript != 0
 	case "READONLY":
 		return s.cluster.view.Load().Cluster

@@ -5,12 +5,12 @@ import (
 	"errors"
 	"slices"
 	"strings"
+
+	"github.com/cairndb/cairn/cmd/cairn/internal/remote"
 )
 
 // A script can write and then return any error, including one that looks like a rejection. A node
-// marks such an error with scriptErrorCode.
-
-const scriptErrorCode = "SCRIPTERROR"
+// marks such an error with remote.ScriptErrorCode.
 
 // attemptScript is like attempt, but does not take a script's own error for a rejection.
 func (s *session) attemptScript(o *op) error {
@@ -25,11 +25,11 @@ func (s *session) attemptScript(o *op) error {
 }
 
 // failedInScript reports whether o.rejection came from a script rather than from the node.
-func (o *op) failedInScript() bool { return errorCode(o.rejection) == scriptErrorCode }
+func (o *op) failedInScript() bool { return errorCode(o.rejection) == remote.ScriptErrorCode }
 
 // finishScript treats an apparent rejection as the script's result.
 func (o *op) finishScript() {
-	o.reply = errorReply(withoutRedirection(strings.TrimPrefix(string(o.reply.text()), scriptErrorCode+" ")))
+	o.reply = errorReply(withoutRedirection(strings.TrimPrefix(string(o.reply.text()), remote.ScriptErrorCode+" ")))
 	o.state = done
 	o.accept()
 }

@@ -75,6 +75,9 @@ func With(ctx context.Context, dial Dialer, addr string, fn func(*wire.Conn) err
 	return fn(c.Conn)
 }
 
+// Addr returns the address that was dialed.
+func (c *Conn) Addr() string { return c.addr }
+
 // Close closes the connection and detaches it from its context.
 func (c *Conn) Close() error {
 	c.detach()

@@ -119,6 +119,10 @@ func TestCluster(t *testing.T) {
 			"GET a => 1", "ACL WHOAMI => ada", "CLIENT GETNAME => me", "HGETALL {a}h => (empty hash)",
 			"RESET => RESET", "GET b => 2", "ACL WHOAMI => default")
 	})
+	t.Run("script", func(t *testing.T) {
+		open(t, first).play(`EVAL "redis.call('INCR', KEYS[1]) return {err='MOVED 15495 `+second+`'}" 1 {a}runs => SCRIPTERROR MOVED`,
+			`GET {a}runs => "1"`)
+	})
 	t.Run("transaction", func(t *testing.T) {
 		s := open(t, first)
 		s.play("MULTI", "PING => QUEUED", "SET a 5 => QUEUED", "INCR a => QUEUED", "EXEC => 1) PONG\n2) OK\n3) (integer) 6", "SET b 2")
@@ -298,5 +302,16 @@ COMMAND DOCS set
 		if err := s.RunScript(t.Context(), strings.NewReader(script)); s.out.String() != string(want) {
 			t.Errorf("%s: %v; got\n%s\nwant\n%s", flags, err, &s.out, want)
 		}
+	}
+}
+
+// Redis does not mark the errors of scripts.
+func TestScriptOnRedisRunsOnce(t *testing.T) {
+	testnode.Parallel(t)
+	addr := testnode.StartRedis(t).Addr()
+	for _, code := range []string{"MOVED", "ASK"} {
+		reply := code + " 1 " + addr
+		open(t, addr).play(`EVAL "redis.call('INCR', KEYS[1]) return {err=ARGV[1]}" 1 `+code+" '"+reply+"' => SCRIPTERROR "+reply,
+			"GET "+code+` => "1"`)
 	}
 }

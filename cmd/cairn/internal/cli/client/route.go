@@ -51,8 +51,8 @@ func (c *Client) route(ctx context.Context, r request) (l *link, v wire.Value, e
 // send sends a command to one node. The results are those of route.
 func (c *Client) send(ctx context.Context, to wire.Hop, r request) (l *link, v wire.Value, err error) {
 	l, err = c.connect(ctx, to.Addr)
-	if err == nil && to.Ask {
-		err = c.must(ctx, l, "ASKING") // before MULTI, it applies to the whole transaction
+	if err == nil {
+		err = c.asking(ctx, l, to) // before MULTI, it applies to the whole transaction
 	}
 	if err == nil && c.tx.open && c.tx.link != l {
 		err = c.moveTransaction(ctx, l)
@@ -64,10 +64,27 @@ func (c *Client) send(ctx context.Context, to wire.Hop, r request) (l *link, v w
 		c.discard(ctx, l)
 		return l, wire.Value{Kind: '-', Text: "EXECABORT Transaction discarded because " + c.tx.aborted + "."}, nil
 	}
-	if v, err = c.exchange(ctx, l, r.args...); err != nil {
+	v, err = c.exchange(ctx, l, r.args...)
+	if _, redirected := v.Redirect(""); redirected && !c.tx.open {
+		v, err = remote.MarkScriptError(r.args, v, func(args []string) (wire.Value, error) {
+			if err := c.asking(ctx, l, to); err != nil {
+				return wire.Value{}, err
+			}
+			return c.exchange(ctx, l, args...)
+		})
+	}
+	if err != nil {
 		err = fmt.Errorf("%s: %w; the command may have been executed", l.addr, err)
 	}
 	return l, v, err
+}
+
+// asking sends ASKING if the hop requires it.
+func (c *Client) asking(ctx context.Context, l *link, to wire.Hop) error {
+	if !to.Ask {
+		return nil
+	}
+	return c.must(ctx, l, "ASKING")
 }
 
 // must sends a command of the client's own, and drops the link unless it succeeds.

@@ -47,6 +47,7 @@ type sentCommand struct {
 	// selected, if set, is closed when this SELECT has succeeded. Nothing is sent until then,
 	// because after a rejection it would overwrite keys of the previous database.
 	selected chan struct{}
+	suspect  *suspectReply // set only in lane.rejected
 }
 
 // bytes returns the approximate size of the command.
@@ -352,16 +353,19 @@ func (n *lane) read(b *batch) error {
 			if outcome == remote.ReadOnly {
 				return v.Err()
 			}
+			if remote.MayBeScriptError(c.args, v) {
+				c.suspect = &suspectReply{Value: v}
+			}
 			// Merged commands are idempotent, and are retried one by one to find those that fail.
-			if outcome == remote.Transient && !c.isScriptError(v) || merged > 1 {
+			if outcome == remote.Transient || merged > 1 {
 				n.rejected = append(n.rejected, b.commands[i:i+merged]...)
 				n.pause(true)
 				continue
 			}
 			n.finish(c, v)
 		}
-		if len(n.rejected) > 0 && n.l.ctx.Err() == nil && n.overtakes(c) {
-			n.fail(errOvertaken) // the remaining replies are still awaited
+		if len(n.rejected) > 0 && n.l.ctx.Err() == nil {
+			n.checkOrder(c)
 		}
 	}
 	n.l.loaded.Add(done)
@@ -377,7 +381,7 @@ func (n *lane) read(b *batch) error {
 	defer n.writing.Unlock()
 	for i := range n.rejected {
 		c := &n.rejected[i]
-		v, err := n.sendWithRetry(c)
+		v, err := n.resend(c)
 		if err != nil {
 			return err
 		}
@@ -420,15 +424,21 @@ func (n *lane) finish(c *sentCommand, v wire.Value) {
 // errOvertaken reports that a node rejected a command but executed a later one for the same key.
 var errOvertaken = errors.New("the cluster changed during the load, which reordered the commands of a key: repeat the load")
 
-// overtakes reports whether the executed command c shares a key with an earlier, rejected command.
-// A late EXISTS affects only a keyCounter.
-func (n *lane) overtakes(c *sentCommand) bool {
+// checkOrder fails the load if the executed command c shares a key with an earlier, rejected
+// command. A late EXISTS affects only a keyCounter.
+func (n *lane) checkOrder(c *sentCommand) {
 	keyIndexes := keysOf(c.args)
-	return slices.ContainsFunc(n.rejected, func(r sentCommand) bool {
-		return r.args[0] != "EXISTS" && r.slot == c.slot && r.db == c.db && slices.ContainsFunc(keysOf(r.args), func(i int) bool {
+	for _, r := range n.rejected {
+		overtaken := r.args[0] != "EXISTS" && r.slot == c.slot && r.db == c.db && slices.ContainsFunc(keysOf(r.args), func(i int) bool {
 			return slices.ContainsFunc(keyIndexes, func(j int) bool { return r.args[i] == c.args[j] })
 		})
-	})
+		if overtaken && r.suspect != nil {
+			r.suspect.overtaken = true
+		} else if overtaken {
+			n.fail(errOvertaken) // the remaining replies are still awaited
+			return
+		}
+	}
 }
 
 func (n *lane) pause(on bool) {
@@ -442,14 +452,13 @@ func (n *lane) pause(on bool) {
 // while the cluster cannot serve the command. A timeout is fatal, because each later command would
 // wait as long.
 func (n *lane) sendWithRetry(c *sentCommand) (wire.Value, error) {
-	v, err := n.retry(c.slot, func(to wire.Hop) (wire.Value, error) {
+	return n.retry(c.slot, func(to wire.Hop) (wire.Value, error) {
 		v, err := n.roundTrip(to, c)
-		if c.isScriptError(v) {
-			err = remote.Permanent(errScriptFailed)
+		if err != nil {
+			return v, err
 		}
-		return v, err
+		return n.markScriptError(to, c, v)
 	})
-	return v, ignoreErr(err, errScriptFailed)
 }
 
 // retry is like sendWithRetry, but calls send for each attempt.

@@ -1,25 +1,34 @@
 package load
 
 import (
-	"errors"
-	"slices"
-	"strings"
-
-	"github.com/cairndb/cairn/server/resp"
+	"github.com/cairndb/cairn/cmd/cairn/internal/remote"
 	"github.com/cairndb/cairn/server/wire"
 )
 
-// scriptRejections are the temporary errors with which a node refuses to run a script.
-var scriptRejections = []string{
-	resp.ErrTryAgain, resp.ErrSlotMoving, resp.ErrOtherDB,
-	resp.ErrClusterDown, resp.ErrSlotUnserved, resp.ErrReadsOnly, resp.ErrNodeStopping, resp.ErrSuperseded,
-	resp.ErrLoading, resp.ErrStopping, "LOADING Valkey is loading the dataset in memory",
+// suspectReply is an apparent rejection of a script, which may be the script's own error instead.
+// That can be decided only once no other command is in flight.
+type suspectReply struct {
+	wire.Value
+	overtaken bool // a later command for one of its keys has run
 }
 
-var errScriptFailed = errors.New("the script has returned an error")
+// resend is like sendWithRetry for a command of n.rejected. It does not repeat a script that has
+// run.
+func (n *lane) resend(c *sentCommand) (wire.Value, error) {
+	if c.suspect != nil {
+		v, err := n.markScriptError(wire.Hop{Addr: c.conn.Addr()}, c, c.suspect.Value)
+		if err != nil || v.Code() == remote.ScriptErrorCode {
+			return v, err
+		}
+		if c.suspect.overtaken {
+			return v, errOvertaken
+		}
+	}
+	return n.sendWithRetry(c)
+}
 
-// isScriptError reports whether v has the code of a temporary error, but is the result of a script.
-// That script may already have written, so it must not be sent again.
-func (c *sentCommand) isScriptError(v wire.Value) bool {
-	return v.Temporary() && hasAnyPrefix(strings.ToUpper(c.args[0]), "EVAL", "FCALL") && !slices.Contains(scriptRejections, v.Text)
+func (n *lane) markScriptError(to wire.Hop, c *sentCommand, reply wire.Value) (wire.Value, error) {
+	return remote.MarkScriptError(c.args, reply, func(args []string) (wire.Value, error) {
+		return n.roundTrip(to, &sentCommand{args: args, db: c.db})
+	})
 }
