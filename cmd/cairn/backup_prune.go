@@ -44,10 +44,10 @@ func (c *backupPruneCmd) Run(out *output) error {
 		return err
 	}
 	if p.Unusable != "" {
-		fmt.Fprintf(out.stderr, "WARNING: a snapshot failed verification, so the previous one and its log are retained: %s\n", p.Unusable)
+		fmt.Fprintf(out.stderr, "retained an older snapshot and its log, which restores need because the next one is unusable: %s\n", p.Unusable)
 	}
 	if p.UploadsUnchecked != "" {
-		fmt.Fprintf(out.stderr, "WARNING: incomplete uploads were not removed; use a lifecycle rule for them: %s\n", p.UploadsUnchecked)
+		fmt.Fprintf(out.stderr, "incomplete uploads belong to no backup, and are left to a lifecycle rule: %s\n", p.UploadsUnchecked)
 	}
 	if c.JSON {
 		return printJSON(out, map[string]any{"url": b.String(), "objects": p.Objects, "bytes": p.Bytes})

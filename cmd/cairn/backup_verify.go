@@ -129,15 +129,15 @@ func (c *backupVerifyCmd) verifyObjects(ctx context.Context, out *output, b buck
 	return v, files.Unchecked, err
 }
 
-// markCorrupt makes the nodes upload the files of corrupt objects again. A failure is only a
-// warning, because verification does not require write permission.
+// markCorrupt makes the nodes upload the files of corrupt objects again. The command fails
+// anyway, so a failure to mark them is only reported.
 func markCorrupt(ctx context.Context, out *output, b bucket.Bucket, objects []string) {
 	if len(objects) == 0 || bucket.ReadOnly(b) {
 		return
 	}
 	count := human.Count(len(objects), "object", "objects")
 	if err := repo.MarkCorrupt(ctx, b, objects...); err != nil {
-		fmt.Fprintf(out.stderr, "WARNING: failed to mark %s as corrupt, so new snapshots may be affected too; repeat this command with write permission: %v\n", count, err)
+		fmt.Fprintf(out.stderr, "Failed to mark %s as corrupt, so new snapshots may be affected too; repeat this command with write permission: %v\n", count, err)
 		return
 	}
 	fmt.Fprintf(out.stderr, "Marked %s as corrupt, which new snapshots will not reuse. To take one now: cairn backup HOST:PORT --name NAME\n", count)

@@ -30,7 +30,7 @@ func (m *Manager) BeginPart(ctx context.Context) (isSnapshotNode bool, err error
 	m.jobs.mu.Lock()
 	m.jobs.last = j
 	m.jobs.mu.Unlock()
-	m.wg.Go(func() { m.end(j, run.Wait(m.work)) })
+	m.wg.Go(func() { m.end(j, run.waitLocked(m.work)) })
 	return true, nil
 }
 

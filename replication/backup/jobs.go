@@ -161,7 +161,7 @@ func (m *Manager) runJob(begin context.Context, j *Job) error {
 	j.run, j.state = run, JobSnapshot
 	j.mu.Unlock()
 	close(j.positionFixed)
-	if err := run.Wait(ctx); err != nil {
+	if err := run.waitLocked(ctx); err != nil {
 		return err
 	}
 	j.set(JobLog)

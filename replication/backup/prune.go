@@ -28,7 +28,7 @@ func (m *Manager) runPruner() {
 
 func (m *Manager) cleanUp(ctx context.Context) {
 	m.errs.record(taskCleanupRequest, nil) // a task that has given up reports its own error
-	m.renewLocks(ctx)
+	_ = m.renewLocks(ctx)
 	var err error
 	if role := m.o.Line.BackupRole(); role.Prunes && role.Line != "" {
 		err = m.pruneIfDue(ctx, &role)
@@ -37,7 +37,7 @@ func (m *Manager) cleanUp(ctx context.Context) {
 }
 
 // renewLocks renews the object locks of m.unrenewed.
-func (m *Manager) renewLocks(ctx context.Context) {
+func (m *Manager) renewLocks(ctx context.Context) error {
 	var err error
 	if names := m.unrenewed.Load(); names != nil {
 		if err = bucket.RenewLocks(ctx, m.cleanup, *names); err == nil {
@@ -45,6 +45,7 @@ func (m *Manager) renewLocks(ctx context.Context) {
 		}
 	}
 	m.recordResult(taskLocks, err)
+	return err
 }
 
 func (m *Manager) pruneIfDue(ctx context.Context, role *Role) error {

@@ -202,6 +202,7 @@ type SnapshotRun struct {
 	checkpointed chan struct{} // closed once the checkpoint exists
 	done         chan struct{}
 	err          error
+	lockErr      error // the snapshot exists, but its older files are not locked
 }
 
 // Wait blocks until the snapshot is in the bucket.
@@ -212,6 +213,14 @@ func (r *SnapshotRun) Wait(ctx context.Context) error {
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
+}
+
+// waitLocked is like Wait, but also fails if the snapshot lacks the configured object locks.
+func (r *SnapshotRun) waitLocked(ctx context.Context) error {
+	if err := r.Wait(ctx); err != nil || r.lockErr == nil {
+		return err
+	}
+	return fmt.Errorf("%s: %w", taskLocks, r.lockErr)
 }
 
 // Snapshot starts a snapshot, and returns once its content is fixed. If a snapshot is already in
@@ -366,7 +375,7 @@ func (s *snapshotter) take(ctx context.Context, r *SnapshotRun) (err error) {
 	}
 	store.NoteSnapshot(c.Until)
 	m.unrenewed.Store(new(send.olderObjects(&role)))
-	m.renewLocks(ctx)
+	r.lockErr = m.renewLocks(ctx)
 	r.Manifest = snap
 	s.mu.Lock()
 	last := snap.Ref()

@@ -6,6 +6,7 @@ package bucket
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"time"
 )
@@ -41,6 +42,8 @@ type Bucket interface {
 var (
 	// ErrNotFound indicates that an object does not exist.
 	ErrNotFound = errors.New("no such object")
+	// ErrInconsistent indicates that a listing and a read disagree on whether an object exists.
+	ErrInconsistent = errors.New("the storage or a gateway gives contradictory answers")
 	// ErrNoBucket indicates that the directory or S3 bucket does not exist. It is never created
 	// automatically.
 	ErrNoBucket = errors.New("no such directory or bucket")
@@ -61,4 +64,24 @@ func Exists(ctx context.Context, b Bucket, name string) (found bool, err error) 
 		return nil
 	})
 	return found, err
+}
+
+// GetConfirmed is like Bucket.Get, but returns ErrNotFound only if a listing confirms it. A gateway
+// can answer 404 for an object that exists.
+func GetConfirmed(ctx context.Context, b Bucket, name string, from, n int64) (io.ReadCloser, error) {
+	r, err := b.Get(ctx, name, from, n)
+	for try := 0; errors.Is(err, ErrNotFound); try++ {
+		switch listed, listErr := Exists(ctx, b, name); {
+		case errors.Is(listErr, ErrNotFound):
+			return nil, fmt.Errorf("%w: %s", ErrInconsistent, listErr.Error())
+		case listErr != nil:
+			return nil, listErr
+		case !listed:
+			return nil, err
+		case try > 0:
+			return nil, fmt.Errorf("%s: %w: %s is listed, but is not found when it is read", b, ErrInconsistent, name)
+		}
+		r, err = b.Get(ctx, name, from, n) // it may just have been created
+	}
+	return r, err
 }

@@ -4,11 +4,13 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -97,6 +99,31 @@ func TestLockUsesStorageClock(t *testing.T) {
 	until, err := time.Parse(time.RFC3339, last.Get("X-Amz-Object-Lock-Retain-Until-Date"))
 	if err != nil || until.Sub(now.AddDate(0, 0, 7)).Abs() > time.Hour || last.Get("X-Amz-Object-Lock-Mode") != "COMPLIANCE" || last.Get("Content-Md5") == "" {
 		t.Errorf("headers: %v", last)
+	}
+}
+
+// The storage ignores the query, so it takes a renewal for an upload.
+func TestLockRenewalChangesNoObject(t *testing.T) {
+	t.Parallel()
+	var objects sync.Map
+	b := open(t, mockURL+"&lock=governance&lock-days=7", bucket.WithTransport(inProcess(func(w http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodPut {
+			body, _ := io.ReadAll(r.Body)
+			objects.Store(r.URL.Path, body)
+		} else if body, ok := objects.Load(r.URL.Path); ok {
+			http.ServeContent(w, r, "", time.Now(), bytes.NewReader(body.([]byte)))
+		} else {
+			refuse(w, http.StatusNotFound, "NoSuchKey", "no such key")
+		}
+	})))
+	put(t, b, "a", "x")
+	for range 2 {
+		if err := bucket.RenewLocks(t.Context(), b, []string{"a"}); !errors.Is(err, bucket.ErrNoLocks) {
+			t.Errorf("got %v, want ErrNoLocks", err)
+		}
+		if got, err := read(t.Context(), b, "a", 0, -1); err != nil || string(got) != "x" {
+			t.Errorf("got %q, %v, want the original content", got, err)
+		}
 	}
 }
 
@@ -193,7 +220,7 @@ func TestServerObjectLock(t *testing.T) {
 			t.Errorf("%s: got %d bytes, %v", name, len(got), err)
 		}
 	}
-	if got := fmt.Sprint(names(t, past), names(t, b)); got != "[deleted large overwritten] [added]" {
+	if got := fmt.Sprint(names(t, past), names(t, b)); got != "[CAIRN-LOCK-PROBE deleted large overwritten] [CAIRN-LOCK-PROBE added]" {
 		t.Errorf("unexpected past and current listings: %s", got)
 	}
 }

@@ -2,7 +2,6 @@ package repo
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 	"time"
 
@@ -148,6 +147,8 @@ func (g *collector) markHistories() {
 			if s := h.snapshotSince(limit, g.graceCutoff); ok && s != nil {
 				g.markSnapshot(h, s, h.end)
 				from = s.Start
+			} else if ok && !h.hasHoleBefore(limit.Offset) {
+				from = g.markIncompleteBase(h, limit)
 			}
 			for j := range h.snapshots {
 				if s := &h.snapshots[j]; s.Until >= limit.MinOffset && s.Until <= h.termEnd(s.Term) {
@@ -162,6 +163,32 @@ func (g *collector) markHistories() {
 			g.markLog(h, from, h.end)
 		}
 	}
+}
+
+// markIncompleteBase marks the newest snapshot before a limit that the listed objects do not reach,
+// because the others may merely be unlisted. It returns the offset from which the log is needed.
+func (g *collector) markIncompleteBase(h *history, limit Limit) uint64 {
+	for i := len(h.snapshots) - 1; i >= 0; i-- {
+		if s := &h.snapshots[i]; s.Until <= min(limit.MinOffset, h.termEnd(s.Term)) {
+			g.markSnapshot(h, s, h.end)
+			return s.Start
+		}
+	}
+	return 0
+}
+
+// hasHoleBefore reports whether a node has recorded that it lost log between the newest snapshot
+// before an offset and that offset.
+func (h *history) hasHoleBefore(offset uint64) bool {
+	var start uint64
+	for _, s := range h.snapshots {
+		if s.Until <= min(offset, h.termEnd(s.Term)) {
+			start = s.Start
+		}
+	}
+	return slices.ContainsFunc(h.heads, func(head *Head) bool {
+		return slices.ContainsFunc(head.Holes, func(hole Hole) bool { return hole.From < offset && hole.To > start })
+	})
 }
 
 // markCuts marks the objects needed by the retained cuts.
@@ -244,11 +271,6 @@ func (g *collector) sweep() *GarbageSet {
 	}
 	g.oldMaps(w)
 	g.oldMoves(w)
-	for _, k := range g.Kept {
-		if !slices.ContainsFunc(g.Cuts, func(c *Cut) bool { return k.Title == c.Title && k.Wall == c.Wall }) {
-			w.addIfOld(g, k)
-		}
-	}
 	return w
 }
 
@@ -281,18 +303,11 @@ func (g *collector) covered() map[Piece]bool {
 	return covered
 }
 
-// oldMaps adds the maps that had been superseded by the horizon, and those that repeat their
-// predecessor.
+// oldMaps adds the maps that had been superseded by the horizon.
 func (g *collector) oldMaps(w *GarbageSet) {
-	var kept *Map
 	for i, m := range slices.SortedFunc(slices.Values(g.Maps), compareMaps) {
-		switch {
-		case i+1 < len(g.ownerships) && g.ownerships[i+1].since < g.horizon-moveSlack:
+		if i+1 < len(g.ownerships) && g.ownerships[i+1].since < g.horizon-moveSlack {
 			w.addIfOld(g, m)
-		case kept != nil && maps.Equal(m.Slots, kept.Slots):
-			w.addIfOld(g, m)
-		default:
-			kept = m
 		}
 	}
 }

@@ -99,7 +99,7 @@ func GetIdentity(ctx context.Context, b bucket.Bucket) (*Identity, error) {
 }
 
 func read(ctx context.Context, b bucket.Bucket, name string) ([]byte, error) {
-	r, err := b.Get(ctx, name, 0, -1)
+	r, err := bucket.GetConfirmed(ctx, b, name, 0, -1)
 	if err != nil {
 		return nil, err
 	}

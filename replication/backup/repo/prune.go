@@ -3,16 +3,12 @@ package repo
 import (
 	"cmp"
 	"context"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
 	"slices"
 	"strings"
-	"sync"
 	"time"
-
-	"golang.org/x/sync/errgroup"
 
 	"github.com/cairndb/cairn/internal/timescale"
 	"github.com/cairndb/cairn/replication/backup/bucket"
@@ -40,21 +36,11 @@ const horizonTimeout = 10 * time.Second
 // ConfiguredRetention, the nodes' setting is used. Unless cluster is empty, the bucket must belong
 // to that cluster.
 func Prune(ctx context.Context, b bucket.Bucket, cluster string, keep time.Duration, now time.Time) (*PruneResult, error) {
-	l, err := Load(ctx, b)
-	if err != nil {
-		return nil, err
-	}
-	if cluster != "" && l.Identity.Cluster != cluster {
-		return nil, fmt.Errorf("%s holds the backups of another cluster; nothing was deleted", b)
-	}
-	if keep == ConfiguredRetention {
-		keep = l.retention()
-	}
-	w, unusable, err := verifiedGarbage(ctx, b, l, keep, now)
+	w, err := planPrune(ctx, b, cluster, keep, now)
 	if err != nil {
 		return nil, fmt.Errorf("nothing was deleted: %w", err)
 	}
-	p := &PruneResult{Unusable: unusable}
+	l, p := w.listing, &PruneResult{Unusable: w.unusable}
 	// The horizon must not advance on storage that rejects deletions, so delete one object before
 	// writing it.
 	probe := w.takeProbe(l)
@@ -79,11 +65,42 @@ func Prune(ctx context.Context, b bucket.Bucket, cluster string, keep time.Durat
 	// These steps are independent. Storage may reject even the deletion of a head that has reached
 	// its version limit, which must not retain everything else.
 	before := l.clock(now).Add(-timescale.Period(GracePeriod))
-	err = cmp.Or(p.remove(ctx, b, w.Then), p.pruneData(ctx, b, before), p.remove(ctx, b, l.supersededHeads(before)), p.sweep(ctx, b, before))
+	err = cmp.Or(p.remove(ctx, b, w.Then), p.pruneData(ctx, b, w, before), p.remove(ctx, b, l.supersededHeads(before)), p.sweep(ctx, b, before))
 	if err == nil && !horizonWritten {
 		err = Put(ctx, b, &w.Horizon) // there is space for it now
 	}
 	return p, err
+}
+
+// prunePlan is a set of objects for which there is evidence that no backup needs them.
+type prunePlan struct {
+	*GarbageSet
+	listing   *Listing
+	garbage   map[string]bool // the names in the set
+	manifests *references     // the retained ones
+	unusable  string          // see PruneResult
+}
+
+func planPrune(ctx context.Context, b bucket.Bucket, cluster string, keep time.Duration, now time.Time) (*prunePlan, error) {
+	l, err := Load(ctx, b)
+	if err != nil {
+		return nil, err
+	}
+	if cluster != "" && l.Identity.Cluster != cluster {
+		return nil, fmt.Errorf("%s holds the backups of another cluster", b)
+	}
+	if keep == ConfiguredRetention {
+		keep = l.retention()
+	}
+	p := &prunePlan{listing: l}
+	if p.GarbageSet, p.unusable, err = verifiedGarbage(ctx, b, l, keep, now); err != nil {
+		return nil, err
+	}
+	p.garbage = p.names()
+	if p.manifests, err = retainedReferences(ctx, b, l, p.garbage); err != nil {
+		return nil, err
+	}
+	return p, p.checkEvidence(ctx, b)
 }
 
 // sweep removes incomplete uploads, if the storage allows that.
@@ -155,15 +172,20 @@ func (p *PruneResult) remove(ctx context.Context, b bucket.Bucket, names []strin
 // pruneData deletes file data that no manifest references and that was uploaded before the given
 // time, and likewise its markers. A snapshot in progress may reference newer objects, and those of
 // its predecessor.
-func (p *PruneResult) pruneData(ctx context.Context, b bucket.Bucket, before time.Time) error {
-	named, err := referencedData(ctx, b)
-	if err != nil {
+func (p *PruneResult) pruneData(ctx context.Context, b bucket.Bucket, plan *prunePlan, before time.Time) error {
+	if plan.Horizon.Wall == 0 {
+		return nil // the listing shows no restorable time, so it is no evidence of what restores need
+	}
+	if err := plan.manifests.addUnread(ctx, b, plan.garbage); err != nil {
 		return fmt.Errorf("skipped deleting file data: %w", err)
 	}
+	unlisted := plan.unlistedManifests()
 	var names []string
-	err = b.List(ctx, dataDir, "", func(o bucket.Object) error {
+	err := b.List(ctx, dataDir, "", func(o bucket.Object) error {
 		key, ok := dataKeyOf(strings.TrimSuffix(o.Name, markerSuffix))
-		if !ok || named[key] || !o.Time.Before(before) {
+		put := o.Time.UnixMilli()
+		mayBeNeeded := plan.manifests.data[key] || slices.ContainsFunc(unlisted, func(s span) bool { return s.from <= put && put <= s.to })
+		if !ok || mayBeNeeded || !o.Time.Before(before) {
 			return nil
 		}
 		p.Bytes += o.Size
@@ -175,85 +197,6 @@ func (p *PruneResult) pruneData(ctx context.Context, b bucket.Bucket, before tim
 	}
 	return p.remove(ctx, b, names)
 }
-
-// dataKey is the compact form of a data object's name.
-type dataKey [(sumDigits + runDigits) / 2]byte
-
-func dataKeyOf(name string) (k dataKey, ok bool) {
-	sum, run, err := ParseDataKey(name)
-	if err != nil {
-		return k, false
-	}
-	_, err = hex.Decode(k[copy(k[:], sum[:]):], []byte(run))
-	return k, err == nil
-}
-
-// referencedData returns the data objects that any manifest references.
-func referencedData(ctx context.Context, b bucket.Bucket) (map[dataKey]bool, error) {
-	named := map[dataKey]bool{}
-	var mu sync.Mutex
-	err := eachManifest(ctx, b, func(s *Snapshot) error {
-		mu.Lock()
-		defer mu.Unlock()
-		for i := range s.Files {
-			if k, ok := dataKeyOf(s.Files[i].Key); ok {
-				named[k] = true
-			}
-		}
-		return nil
-	})
-	return named, err
-}
-
-// eachManifest calls fn concurrently for every manifest. It may skip manifests that are deleted in
-// the meantime.
-func eachManifest(ctx context.Context, b bucket.Bucket, fn func(*Snapshot) error) error {
-	g, inner := errgroup.WithContext(ctx)
-	g.SetLimit(manifestLoaders)
-	err := b.List(ctx, snapshotDir, "", func(o bucket.Object) error {
-		if _, err := ParseSnapshot(o.Name); err != nil {
-			return checkStray(inner, b, o.Name)
-		}
-		g.Go(func() error {
-			s, err := Get[Snapshot](inner, b, o.Name)
-			if errors.Is(err, bucket.ErrNotFound) {
-				return nil
-			}
-			if err != nil {
-				return err
-			}
-			return fn(s)
-		})
-		return inner.Err()
-	})
-	return errors.Join(err, g.Wait())
-}
-
-// checkStray returns ErrVersion if an unrecognized object among the manifests has a newer format,
-// since it may need data that nothing else references. Anything else, such as a file manager's
-// Thumbs.db, is ignored.
-func checkStray(ctx context.Context, b bucket.Bucket, name string) error {
-	r, err := b.Get(ctx, name, 0, 32)
-	if errors.Is(err, bucket.ErrNotFound) || errors.Is(err, bucket.ErrDenied) || errors.Is(err, bucket.ErrArchived) {
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-	start, err := io.ReadAll(r)
-	if err = errors.Join(err, r.Close()); err != nil {
-		return err
-	}
-	var version int
-	if _, err := fmt.Sscanf(string(start), `{"version":%d`, &version); err == nil && version > Version {
-		return fmt.Errorf("%w: %s has format version %d", ErrVersion, name, version)
-	}
-	return nil
-}
-
-// manifestLoaders limits concurrent manifest reads, because each manifest may take megabytes of
-// memory.
-const manifestLoaders = 4
 
 // DryRun wraps b so that writes are discarded and deletions only hide objects from listings. Prune
 // then reports what it would delete.

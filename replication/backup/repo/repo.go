@@ -17,6 +17,7 @@
 // # Layout
 //
 //	CAIRN-BACKUP                 Identity: the cluster that owns the bucket
+//	CAIRN-LOCK-PROBE             tests the renewal of object locks; see bucket.RenewLocks
 //	data/<sha256>-<run>          the content of a store file
 //	data/<sha256>-<run>.corrupt  an empty marker: later snapshots must not reuse that object
 //	snapshots/<line>/<term>/<start>-<until>-<wall>-<run>

@@ -163,7 +163,7 @@ func (v *verifier) objects(ctx context.Context) error {
 			continue
 		}
 		if _, known := gone[w.by]; !known {
-			r, err := v.b.Get(ctx, w.by, 0, 1)
+			r, err := bucket.GetConfirmed(ctx, v.b, w.by, 0, 1)
 			if err == nil {
 				err = r.Close()
 			}
@@ -216,6 +216,11 @@ func (v *verifier) checkCoverage(l *Listing) {
 		p := &planner{view: view, want: Target{Slots: allSlots()}}
 		if _, err := p.planCut(c); err != nil {
 			v.report(c.Name(), err)
+		}
+	}
+	for _, k := range l.Kept {
+		if name := (&Cut{Title: k.Title, Wall: k.Wall}).Name(); l.Times[name].IsZero() {
+			v.report(name, fmt.Errorf("%w: it is kept, but missing", ErrCorrupt))
 		}
 	}
 }
@@ -343,7 +348,7 @@ func (v *verifier) read(ctx context.Context, progress func(done, total int64)) e
 
 // check reads the object, and returns ErrCorrupt if it is corrupt. inspect may be nil.
 func (o *requiredObject) check(ctx context.Context, b bucket.Bucket, name string, inspect Inspector, count func(int)) error {
-	object, err := b.Get(ctx, name, 0, -1)
+	object, err := bucket.GetConfirmed(ctx, b, name, 0, -1)
 	if err != nil {
 		return err
 	}
@@ -380,6 +385,9 @@ func Keep(ctx context.Context, b bucket.Bucket, title string, on bool) (*Cut, er
 		return nil, err
 	}
 	cut, err := l.cut(title)
+	if i := slices.IndexFunc(l.Kept, func(k *Kept) bool { return k.Title == title }); err != nil && !on && i >= 0 {
+		cut, err = &Cut{Title: title, Wall: l.Kept[i].Wall}, nil // only the marker remains
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -399,8 +407,10 @@ func Keep(ctx context.Context, b bucket.Bucket, title string, on bool) (*Cut, er
 
 // IsKept reports whether a backup is exempt from retention.
 func (l *Listing) IsKept(c *Cut) bool {
-	return slices.ContainsFunc(l.Kept, func(k *Kept) bool { return k.Title == c.Title && k.Wall == c.Wall })
+	return slices.ContainsFunc(l.Kept, func(k *Kept) bool { return k.marks(c) })
 }
+
+func (k *Kept) marks(c *Cut) bool { return k.Title == c.Title && k.Wall == c.Wall }
 
 // Newest returns the time of the latest upload, by the storage's clock.
 func (l *Listing) Newest() time.Time { return l.clock(time.Unix(1<<40, 0)) }
