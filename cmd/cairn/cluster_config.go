@@ -9,6 +9,7 @@ import (
 
 	"github.com/alecthomas/kong"
 
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/loss"
 	"github.com/cairndb/cairn/cmd/cairn/internal/cli/progress"
 	"github.com/cairndb/cairn/cmd/cairn/internal/operate/admin"
 	"github.com/cairndb/cairn/server/config"
@@ -121,6 +122,7 @@ type clusterConfigSetCmd struct {
 	target          `embed:""`
 	Pairs           []string `arg:"" name:"name-value" allowempty:"" help:"A directive and its value. Several pairs are applied together."`
 	SkipUnreachable bool     `help:"Change the nodes that respond, even if others do not. The exit code is then 1."`
+	Partial         bool     `help:"Apply a value even if a node's command line overrides it at the next start."`
 	AllowEmpty      bool     `help:"Allow an empty value for a password, which removes it."`
 	adminFlags      `embed:"" set:"timeout=10s"`
 	changeFlags     `embed:""`
@@ -130,8 +132,8 @@ type clusterConfigSetCmd struct {
 func (clusterConfigSetCmd) Help() string {
 	return `Every node validates the values before any node is changed. Each node then applies them, and saves them in its
 configuration file or, if it has none that it can write, in cairn.auto.conf in its data directory. A directive that cannot
-change at run time is only saved, and the command names the nodes to restart. It warns if a node's command line would
-override the saved value, if keys would be evicted, or if writes would stop.
+change at run time is only saved, and the command names the nodes to restart. It fails if a node's command line would
+override the saved value, and warns if keys would be evicted or writes would stop.
 
 Directives that are specific to a node, such as port and dir, are rejected. Setting requirepass also sets masterauth,
 unless the nodes have a masteruser. After a failure or an interruption, run the same command again.
@@ -154,6 +156,9 @@ func (c *clusterConfigSetCmd) Run(out *output, access *accessFlags) error {
 	defer stop()
 	client.AllowStandalone = true
 	change, err := client.PlanSettings(ctx, addrs[0], set, c.SkipUnreachable)
+	if err == nil {
+		err = change.CheckPersistent(out.policy(map[loss.Option]bool{loss.Partial: c.Partial}))
+	}
 	if err != nil {
 		return err
 	}

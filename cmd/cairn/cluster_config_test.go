@@ -50,7 +50,9 @@ func TestClusterConfig(t *testing.T) {
 	expectOutput(t, exitOK, get+"appendfsync", "appendfsync  always\n")
 
 	expectOutput(t, exitOK, "cluster config "+port+" set slowlog-log-slower-than -1 -y", "no restart is needed")
-	expectOutput(t, exitOK, set+"timeout 600 -y", "the command line of", "overrides the saved value")
+	expectOutput(t, exitFailure, set+"timeout 600 -y", "the command line of", "overrides the saved value", "--partial")
+	expectOutput(t, exitOK, get+"timeout", "timeout  500\n")
+	expectOutput(t, exitOK, set+"timeout 600 -y --partial", "overrides the saved value")
 	var change admin.SettingsChange
 	if err := json.Unmarshal([]byte(expectOutput(t, exitOK, set+"compression good -y --json", "need a restart")), &change); err != nil || len(change.NeedRestart) != 2 {
 		t.Errorf("%+v, %v", change, err)

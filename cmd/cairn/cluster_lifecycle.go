@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/loss"
 	"github.com/cairndb/cairn/cmd/cairn/internal/cli/progress"
 	"github.com/cairndb/cairn/cmd/cairn/internal/operate/lifecycle"
 )
@@ -141,6 +142,7 @@ type clusterFailoverCmd struct {
 	Demote         bool   `xor:"mode" help:"The node is a primary: promote its most up-to-date replica."`
 	Force          bool   `xor:"mode" help:"Do not contact the primary. Writes that the replica has not received are lost."`
 	Takeover       bool   `xor:"mode" help:"Like --force, but even without a quorum, or if the replica lacks acknowledged writes."`
+	Replace        bool   `help:"Promote a replica even if a scrub has found that it differs from its primary."`
 	lifecycleFlags `embed:""`
 }
 
@@ -160,6 +162,7 @@ func (c *clusterFailoverCmd) Run(out *output, access *accessFlags) error {
 		if err != nil {
 			return nil, err
 		}
+		o.Policy = out.policy(map[loss.Option]bool{loss.Replace: c.Replace})
 		f := lifecycle.Failover{Node: nodes[0].Addr, Demote: c.Demote}
 		if c.Force {
 			f.Mode = "FORCE"

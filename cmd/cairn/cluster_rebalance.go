@@ -15,7 +15,7 @@ type clusterRebalanceCmd struct {
 	Over        time.Duration `default:"10s" help:"With --by load: how long to measure."`
 	Tolerance   *float64      `help:"Move nothing if every shard is within this percentage of the mean (default: 2, or 10 with --by load, which fluctuates)."`
 	Drain       []string      `placeholder:"NODE" help:"Move all slots off these primaries (node ID, port or host:port)."`
-	Force       bool          `help:"Move slots even to shards that lack the capacity (maxdisk or free disk space)."`
+	Force       bool          `help:"Move slots even to shards that lack the capacity, make no backups, or have other function libraries."`
 	changeFlags `embed:""`
 	adminFlags  `embed:"" set:"timeout=10s"`
 	Wait        time.Duration `default:"1m" help:"How long to wait for a node that fails or restarts during the rebalance."`

@@ -47,8 +47,8 @@ func TestPlanChecksCapacity(t *testing.T) {
 		shards[0].members = []Capacity{sized("A", 800, c.source)}
 		shards[1].members = []Capacity{sized("B", 800, c.target), sized("R", 800, c.replica)}
 		for _, force := range []bool{false, true} {
-			p := &Plan{shards: shards, moves: []*slotMove{{from: shards[0], to: shards[1], slots: []int{0}}}}
-			p.checkTargets(&[keys.Slots]int64{3, 1}, force)
+			p := &Plan{forced: force, shards: shards, moves: []*slotMove{{from: shards[0], to: shards[1], slots: []int{0}}}}
+			p.checkTargets(&[keys.Slots]int64{3, 1})
 			report, _ := p.MarshalJSON()
 			if (p.Err() != nil) != (c.stops && !force) || !strings.Contains(string(report), c.want) || c.want == "" && len(p.warnings) > 0 {
 				t.Errorf("%s, force %v: got %s, want %q", name, force, report, c.want)

@@ -63,8 +63,9 @@ func (c *Rebalance) inspect(ctx context.Context, p *Plan) (*Plan, error) {
 			return nil, fmt.Errorf("failed to list the functions of %s: %w", s.addr, err)
 		}
 	}
+	p.forced = c.Force
 	p.compareShards()
-	p.checkTargets(&c.sizes, c.Force)
+	p.checkTargets(&c.sizes)
 	return p, nil
 }
 
@@ -80,7 +81,7 @@ func parseLibraries(list wire.Value) map[string]string {
 	return libraries
 }
 
-// compareShards fills in the plan's warnings and library copies.
+// compareShards fills in the plan's warnings, losses and library copies.
 func (p *Plan) compareShards() {
 	for _, m := range p.moves {
 		from, to := m.from, m.to
@@ -91,7 +92,7 @@ func (p *Plan) compareShards() {
 			p.warn("%s has maxmemory-policy %s, but the keys that move there had %s.", to.addr, to.members[0].policy, from.members[0].policy)
 		}
 		if from.backups && !to.backups {
-			p.warn("%s makes no backups: keys that move there cannot be restored to any later time. Set backup-url on it first.", to.addr)
+			p.rejectUnlessForced("%s makes no backups, so keys that move there cannot be restored to any later time: set backup-url on it", to.addr)
 		}
 		if from.replicas > 0 && to.replicas == 0 {
 			p.warn("%s has no replica: keys that move there have no failover.", to.addr)
@@ -111,7 +112,7 @@ func (p *Plan) compareLibraries(from, to *shardLoad) {
 	}
 	for _, s := range []*shardLoad{from, to} {
 		if s.librariesErr != nil {
-			p.warn("failed to list the functions of %s, so none are copied: %v", s.addr, s.librariesErr)
+			p.rejectUnlessForced("failed to list the functions of %s, so none are copied: %v", s.addr, s.librariesErr)
 			return
 		}
 	}
@@ -122,7 +123,7 @@ func (p *Plan) compareLibraries(from, to *shardLoad) {
 			to.libraries[name] = code
 			p.copies = append(p.copies, libraryCopy{name, code, to})
 		case present != code:
-			p.warn("%s keeps a different version of function library %q than %s has.", to.addr, name, from.addr)
+			p.rejectUnlessForced("%s has a different version of function library %q than %s: load the same version on both", to.addr, name, from.addr)
 		}
 	}
 }
@@ -130,6 +131,15 @@ func (p *Plan) compareLibraries(from, to *shardLoad) {
 func (p *Plan) warn(format string, args ...any) {
 	if text := fmt.Sprintf(format, args...); !slices.Contains(p.warnings, text) {
 		p.warnings = append(p.warnings, text)
+	}
+}
+
+// rejectUnlessForced records a loss that only Rebalance.Force accepts.
+func (p *Plan) rejectUnlessForced(format string, args ...any) {
+	if text := fmt.Sprintf(format, args...); p.forced {
+		p.warn("%s.", text)
+	} else if !slices.Contains(p.losses, text) {
+		p.losses = append(p.losses, text)
 	}
 }
 

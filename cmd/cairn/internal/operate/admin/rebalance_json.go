@@ -18,6 +18,6 @@ func (p *Plan) MarshalJSON() ([]byte, error) {
 	return json.Marshal(map[string]any{
 		"by": p.unit, "slots": p.slots, "moves": moves, "before": p.before, "after": p.after,
 		"note": p.note, "warnings": append([]string{}, p.warnings...),
-		"problems": append(append([]string{}, p.unavailable...), p.shortages...),
+		"problems": append(append([]string{}, p.unavailable...), p.losses...),
 	})
 }

@@ -41,7 +41,8 @@ type Plan struct {
 	slots         int
 	copies        []libraryCopy
 
-	warnings, shortages, unavailable []string // see Findings
+	warnings, losses, unavailable []string // see Findings
+	forced                        bool     // see Rebalance.Force
 }
 
 // A cluster counts as idle, with no load to balance, if all commands together took less than

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/loss"
 	"github.com/cairndb/cairn/engine/keys"
 )
 
@@ -63,7 +64,7 @@ func (m *slotMove) footprint(sizes *[keys.Slots]int64) footprint {
 }
 
 // checkTargets records the reasons why shards should not receive their slots.
-func (p *Plan) checkTargets(sizes *[keys.Slots]int64, force bool) {
+func (p *Plan) checkTargets(sizes *[keys.Slots]int64) {
 	for _, s := range p.shards {
 		if !slices.ContainsFunc(p.moves, func(m *slotMove) bool { return m.to == s }) {
 			continue
@@ -80,8 +81,8 @@ func (p *Plan) checkTargets(sizes *[keys.Slots]int64, force bool) {
 				p.unavailable = append(p.unavailable, fmt.Sprintf("slots cannot move to the shard of %s, which reports corruption: %s", member.addr, member.advice))
 			}
 			for _, short := range p.memberShortages(s, i, sizes) {
-				if short.Severe && !force {
-					p.shortages = append(p.shortages, short.Text)
+				if short.Severe {
+					p.rejectUnlessForced("%s", short.Text)
 				} else {
 					p.warn("%s.", short.Text)
 				}
@@ -117,20 +118,20 @@ func (p *Plan) memberShortages(s *shardLoad, i int, sizes *[keys.Slots]int64) []
 	return append(shortages, member.limitShortage(after, protected, i > 0)...)
 }
 
-// Findings returns the plan's warnings, the shortages that prevent it unless Rebalance.Force is
-// set, and the problems of nodes that prevent it in any case.
-func (p *Plan) Findings() (warnings, shortages, unavailable []string) {
-	return p.warnings, p.shortages, p.unavailable
+// Findings returns the plan's warnings, the losses that prevent it unless Rebalance.Force is set,
+// and the problems of nodes that prevent it in any case.
+func (p *Plan) Findings() (warnings, losses, unavailable []string) {
+	return p.warnings, p.losses, p.unavailable
 }
 
 // Err returns the reasons why the plan must not run, or nil.
 func (p *Plan) Err() error {
-	lines := slices.Concat(p.unavailable, p.shortages)
-	if len(lines) == 0 {
-		return nil
+	var errs []error
+	for _, text := range p.unavailable {
+		errs = append(errs, errors.New(text))
 	}
-	if len(p.shortages) > 0 {
-		lines = append(lines, "Add capacity, or to move the slots regardless, pass --force")
+	if len(p.losses) > 0 {
+		errs = append(errs, &loss.Error{Cause: strings.Join(p.losses, "\n"), Option: loss.Force})
 	}
-	return errors.New(strings.Join(lines, "\n"))
+	return errors.Join(errs...)
 }

@@ -371,8 +371,12 @@ func TestPlanReportsShardDifferences(t *testing.T) {
 		move := &slotMove{from: from, to: to}
 		p := &Plan{moves: []*slotMove{move, move}}
 		p.compareShards()
-		if n := len(p.warnings) + len(p.copies); n != min(len(c.want), 1) || !strings.Contains(p.String(), c.want) {
-			t.Errorf("%s:\n%s", name, p)
+		if refused := p.Err() != nil; refused != slices.Contains([]string{"no backups", "different library", "no permission"}, name) {
+			t.Errorf("%s: got %v", name, p.Err())
+		}
+		text := fmt.Sprint(p, p.Err())
+		if n := len(p.warnings) + len(p.losses) + len(p.copies); n != min(len(c.want), 1) || !strings.Contains(text, c.want) {
+			t.Errorf("%s:\n%s", name, text)
 		}
 	}
 }

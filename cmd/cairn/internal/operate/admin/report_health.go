@@ -139,7 +139,7 @@ func (a *assessment) checkDifferences(s *shardReport) {
 		}
 		a.warn("%s: differs from its primary %s in %s. You must choose the copy to keep. To keep the primary's, run CAIRN.SCRUB REPAIR on %[1]s.",
 			n.Address, s.Primary.Address, where)
-		a.suggest("To keep the replica's, run CAIRN.SCRUB REPAIR on "+s.Primary.Address+" after:", "cairn cluster failover %s", n.Address)
+		a.suggest("To keep the replica's, run CAIRN.SCRUB REPAIR on "+s.Primary.Address+" after:", "cairn cluster failover %s --replace", n.Address)
 	}
 	if !named && primary.DifferentCount > 0 {
 		a.warn("%s: a replica differed from it in %s", s.Primary.Address, human.Count(primary.DifferentCount, "slot", "slots"))

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/cli/human"
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/loss"
 )
 
 // describe fills in the exported fields of a validated plan.
@@ -25,6 +26,15 @@ func (c *SettingsChange) describe(nodes []NodeState) {
 		if a.Name == "cluster-bus-secret" || a.Name == "tls-cluster" {
 			c.Warnings = append(c.Warnings, "nodes that differ in "+a.Name+" cannot communicate: restart all nodes together")
 		}
+	}
+	c.warnAboutUnboundedCache()
+	c.listRestarts()
+}
+
+// CheckPersistent returns an error if a restart would undo a part of the change, unless the policy
+// accepts that.
+func (c *SettingsChange) CheckPersistent(policy *loss.Policy) error {
+	for _, a := range c.set {
 		overridden := map[string][]string{} // addresses by source
 		for _, n := range c.Nodes {
 			if source := n.Overridden[a.Name]; source != "" {
@@ -32,12 +42,14 @@ func (c *SettingsChange) describe(nodes []NodeState) {
 			}
 		}
 		for _, source := range slices.Sorted(maps.Keys(overridden)) {
-			c.Warnings = append(c.Warnings, fmt.Sprintf("the %s of %s sets %s, which overrides the saved value at the next start: remove it there",
-				source, strings.Join(overridden[source], " "), a.Name))
+			err := policy.Check(loss.Partial, "the %s of %s sets %s, which overrides the saved value at the next start: remove it there",
+				source, strings.Join(overridden[source], " "), a.Name)
+			if err != nil {
+				return err
+			}
 		}
 	}
-	c.warnAboutUnboundedCache()
-	c.listRestarts()
+	return nil
 }
 
 // warnAboutUnboundedCache warns if the change leaves a node with an eviction policy but no limit.

@@ -50,11 +50,11 @@ func (o *Operator) preview(ctx context.Context, p *Plan, r *admin.Rebalance) boo
 		p.unchecked = true
 		return true
 	}
-	warnings, shortages, unavailable := moves.Findings()
+	warnings, losses, unavailable := moves.Findings()
 	for _, text := range warnings {
 		p.warn("%s", text)
 	}
-	for _, text := range shortages {
+	for _, text := range losses {
 		o.rejectUnlessForced(p, "%s", text)
 	}
 	for _, text := range unavailable {

@@ -26,20 +26,20 @@ func (o *Operator) contents(ctx context.Context, n NewNode, member bool) (string
 }
 
 // checkContents records the keys and search indexes of a new node that ref's shard does not have.
-func (o *Operator) checkContents(ctx context.Context, p *Plan, n, ref *profile) {
+func (o *Operator) checkContents(ctx context.Context, p *Plan, n, ref *profile, newShard bool) {
 	switch info, err := o.contents(ctx, n.NewNode, len(n.state.Peers()) > 1); {
 	case err != nil:
 		p.reject("failed to check that %s is empty: %w", n, err)
 	case admin.HasOnlyHiddenKeys(info):
 		p.reject("%s is not empty: %w", n, admin.ErrHiddenKeys)
 	case admin.Number(wire.Fields(info)["search_number_of_indexes"]) > 0:
-		o.compareIndexes(ctx, p, n, ref)
+		o.compareIndexes(ctx, p, n, ref, newShard)
 	}
 }
 
 // compareIndexes accepts the definitions that a node retains from an earlier membership. A replica
 // would lose any others, and a primary would spread them to all shards.
-func (o *Operator) compareIndexes(ctx context.Context, p *Plan, n, ref *profile) {
+func (o *Operator) compareIndexes(ctx context.Context, p *Plan, n, ref *profile, newShard bool) {
 	have, err := o.indexes(ctx, n)
 	want, refErr := o.indexes(ctx, ref)
 	if err := cmp.Or(err, refErr); err != nil {
@@ -49,7 +49,12 @@ func (o *Operator) compareIndexes(ctx context.Context, p *Plan, n, ref *profile)
 	for _, d := range have {
 		switch i := slices.IndexFunc(want, d.SameName); {
 		case i >= 0 && cmp.Or(d.Err, want[i].Err) != nil:
-			p.warn("%s has its own definition of the search index %q. If it is newer and the node becomes a new shard, it replaces the cluster's.", n, d.Name)
+			// A replica adopts its primary's definition. The reconciler's nodes are former members,
+			// whose definitions are never newer than the cluster's.
+			if newShard && !o.reconciling {
+				o.rejectUnlessForced(p, "%s has its own definition of the search index %q, which cannot be compared and could replace the cluster's: "+
+					"start it with an empty data directory", n, d.Name)
+			}
 		case i < 0 || !d.Matches(want[i].Args):
 			o.rejectUnlessForced(p, "%s has the search index %q, which %s lacks or defines differently: start it with an empty data directory", n, d.Name, ref)
 		}

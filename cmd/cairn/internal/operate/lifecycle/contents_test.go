@@ -53,6 +53,7 @@ func TestNewNodeWithoutVisibleKeys(t *testing.T) {
 			t.Errorf("create: got %v, want %v", err, admin.ErrHiddenKeys)
 		}
 		f.do(f.seed, strings.Split(createIndex, "|")...)
+		f.rejects(f.add(Addition{}, indexed), "could replace the cluster's", "--force")
 		f.complete(f.add(Addition{AsReplicas: true}, indexed))
 
 		f.do(hidden, "CLUSTER", "MEET", f.seed.IP.String(), strconv.Itoa(sim.Port))

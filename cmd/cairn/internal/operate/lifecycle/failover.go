@@ -7,6 +7,7 @@ import (
 	"math"
 
 	"github.com/cairndb/cairn/cluster"
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/loss"
 	"github.com/cairndb/cairn/cmd/cairn/internal/operate/admin"
 	"github.com/cairndb/cairn/server/wire"
 )
@@ -97,7 +98,10 @@ func (o *Operator) checkFailover(ctx context.Context, p *Plan, next, primary *ad
 	case reason != nil:
 		p.reject("%s cannot be promoted: %w", next.Addr, reason)
 	case next.Differs():
-		p.warn("%s differs from its primary, so clients will see its data instead. To keep that data, then run CAIRN.SCRUB REPAIR on %s.", next.Addr, primary.Addr)
+		if err := o.Policy.Check(loss.Replace, "%s differs from its primary, so clients would see its data instead", next.Addr); err != nil {
+			p.reject("%w", err)
+		}
+		p.note("To keep the data of %s, then run CAIRN.SCRUB REPAIR on %s.", next.Addr, primary.Addr)
 	}
 	for _, s := range o.promotionShortages(ctx, next, primary) {
 		p.warn("%s.", s.Text)

@@ -69,7 +69,7 @@ func (o *Operator) planJoin(ctx context.Context, p *Plan, v *view, n *joiningNod
 	if !n.unassigned(v) {
 		return
 	}
-	o.checkContents(ctx, p, n.profile, ref)
+	o.checkContents(ctx, p, n.profile, ref, !replica)
 	o.compare(p, n.profile, ref, replica)
 	if differ, _ := admin.DifferentUsers(ref.users, n.users); n.member != nil && len(differ) == 0 {
 		return

@@ -16,6 +16,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/loss"
 	"github.com/cairndb/cairn/cmd/cairn/internal/operate/admin"
 	"github.com/cairndb/cairn/cmd/cairn/internal/remote"
 	"github.com/cairndb/cairn/engine/wake"
@@ -31,6 +32,8 @@ type Operator struct {
 	Wait time.Duration
 	// Force turns the failed checks that an operator may override into warnings.
 	Force bool
+	// Policy holds the other losses that the operator accepts.
+	Policy *loss.Policy
 	// JournalDir holds the record of earlier removals, unless it is empty. Without such a record, a
 	// node to remove must be a current member, unless IgnoreMissing is set.
 	JournalDir    string
@@ -126,7 +129,7 @@ type overridableError struct{ problems error }
 func (e overridableError) Unwrap() error { return e.problems }
 
 func (e overridableError) Error() string {
-	return e.problems.Error() + "\nNothing was changed. To proceed regardless, pass --force"
+	return (&loss.Error{Cause: e.problems.Error() + "\nNothing was changed", Option: loss.Force}).Error()
 }
 
 // withoutOverride removes the advice to pass --force, for an operation that lacks that flag.

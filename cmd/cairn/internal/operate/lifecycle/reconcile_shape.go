@@ -104,7 +104,7 @@ func (r *reconciliation) planJoinOnly(ctx context.Context, rejection error) (*Pl
 	}
 	p := r.newPlan("The cluster includes %s, without a role.", list(nodes))
 	for _, n := range nodes {
-		r.checkContents(ctx, p, n.profile, ref)
+		r.checkContents(ctx, p, n.profile, ref, false)
 		r.compareFunctions(p, n.profile, ref, false)
 		r.stepJoin(p, n, nil)
 	}

@@ -198,7 +198,7 @@ func (o *Operator) checkRemainingReplicas(ctx context.Context, p *Plan, v *view,
 	}
 	ref, err := o.reference(ctx, primary)
 	if err == nil && ref.config.IsError() {
-		p.warn("Failed to check how many replicas %s needs to accept writes: %v.", primary, ref.config.Err())
+		o.rejectUnlessForced(p, "failed to check how many replicas %s needs to accept writes: %v", primary, ref.config.Err())
 	}
 	if err != nil {
 		p.reject("%w", err)

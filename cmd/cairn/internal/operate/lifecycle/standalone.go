@@ -94,7 +94,7 @@ func (o *Operator) addStandalone(ctx context.Context, a Addition) (*Plan, error)
 		case isLoopback(primary.Addr) && !isLoopback(n.Addr):
 			p.reject("%s cannot reach the primary at %s: use an address that other machines can reach", n, primary)
 		default:
-			o.checkContents(ctx, p, n, primary)
+			o.checkContents(ctx, p, n, primary, false)
 			o.compare(p, n, primary, true)
 			o.checkNewReplica(ctx, p, n, &primary.state)
 			o.planFollow(p, n, primary.Addr)
@@ -207,7 +207,7 @@ func (o *Operator) removeStandalone(ctx context.Context, r Removal) (*Plan, erro
 		}
 	}
 	if primary.config.IsError() && len(p.Steps) > 0 {
-		p.warn("Failed to check how many replicas %s needs to accept writes: %v.", primary, primary.config.Err())
+		o.rejectUnlessForced(p, "failed to check how many replicas %s needs to accept writes: %v", primary, primary.config.Err())
 	}
 	if need, directive := primary.requiredReplicas(); left < need && len(p.Steps) > 0 {
 		o.rejectUnlessForced(p, "%s would reject writes because of %s %d: add a replica first", primary, directive, need)

@@ -60,6 +60,7 @@ func TestSuccessor(t *testing.T) {
 		f.avoidsFirstReplica(nodes, failover(nodes[0], Failover{Demote: true}))
 		f.avoidsFirstReplica(nodes, removeKeepingShard(nodes[0]))
 		f.reporting(nodes[1].Addr(), "scrub_different_slots:1").rejects(remove(nodes[1]), "differs", "--force")
+		f.reporting(nodes[1].Addr(), "scrub_different_slots:1").rejects(failover(nodes[1], Failover{}), "differs", "--replace")
 	})
 }
 
