@@ -68,7 +68,7 @@ type endpointSlice struct {
 	Endpoints []struct {
 		Addresses  []string
 		Hostname   string
-		Conditions struct{ Ready bool }
+		Conditions struct{ Ready, Serving bool }
 	}
 }
 

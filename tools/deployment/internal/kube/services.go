@@ -16,8 +16,10 @@ type endpoint struct {
 	ports        []namedPort
 }
 
-// endpoints returns the ready endpoints of a Service in random order.
+// endpoints returns the ready endpoints of a Service in random order. If there are none, it returns
+// the terminating ones that still serve, as kube-proxy does.
 func (c *Cluster) endpoints(s service) (ready []endpoint) {
+	var serving []endpoint
 	for _, slice := range c.slices.list() {
 		if (objectKey{slice.Metadata.Namespace, slice.Metadata.Labels["kubernetes.io/service-name"]}) != s.key() {
 			continue
@@ -25,8 +27,13 @@ func (c *Cluster) endpoints(s service) (ready []endpoint) {
 		for _, e := range slice.Endpoints {
 			if e.Conditions.Ready {
 				ready = append(ready, endpoint{e.Addresses[0], e.Hostname, slice.Ports})
+			} else if e.Conditions.Serving {
+				serving = append(serving, endpoint{e.Addresses[0], e.Hostname, slice.Ports})
 			}
 		}
+	}
+	if len(ready) == 0 {
+		ready = serving
 	}
 	rand.Shuffle(len(ready), func(i, j int) { ready[i], ready[j] = ready[j], ready[i] })
 	return ready
