@@ -24,7 +24,7 @@ type loadCmd struct {
 	Scan         bool     `help:"With --follow: copy the keys once with SCAN and DUMP, for a source that rejects replication."`
 	Replace      bool     `help:"With --follow: first delete all keys and functions of the target. With --key: overwrite existing keys that contain the record's number, #{#}."`
 	Verify       bool     `help:"With --follow: compare all keys before reporting success, instead of a sample."`
-	Partial      bool     `help:"Accept records with an empty or repeated --key, records saved by --rejects, or a JSON Lines export without its last line. Load a corrupt or truncated RDB or compressed file as far as it can be read."`
+	Partial      bool     `help:"Accept records with an empty or repeated --key, cells that cannot be read exactly, records saved by --rejects, or a JSON Lines export without its last line. Load a corrupt or truncated RDB or compressed file as far as it can be read."`
 	Overwrite    bool     `help:"Restore all keys of a rollback file, even those that have changed since the rollback."`
 	Commands     bool     `help:"Run the lines of a text as commands, even if they look like a table."`
 	Limit        int      `help:"Load at most this many records of the demo data set; 0 for all."`
@@ -73,6 +73,10 @@ func (c *loadCmd) Run(out *output, access *accessFlags) error {
 		return usageError("--dry-run and --json exclude --dir and --follow")
 	case c.wantsDataset() && (c.Follow != "" || c.Demo != "" || c.Commands || c.Limit != 0):
 		return usageError("--key and its options exclude --commands, --demo, --limit and --follow (or CAIRN_FOLLOW)")
+	case c.Encoding != "" && (c.Follow != "" || c.Demo != ""):
+		return usageError("--encoding applies only to files")
+	case c.Encoding.Validate() != nil:
+		return exitError{exitUsage, c.Encoding.Validate()}
 	case c.Namespace != "" && (c.Dir != "" || c.Demo != "" || c.wantsDataset()):
 		return usageError("--namespace excludes --dir, --demo and --key")
 	case c.Dir != "":
@@ -239,7 +243,7 @@ func (c *loadCmd) checkSkipped(left *load.LeftOut) error {
 	if left.Skipped == 0 || c.Partial {
 		return nil
 	}
-	return fmt.Errorf("%s left out (%s), which does not affect the others; --partial makes this a warning",
+	return fmt.Errorf("%s left out (%s), which does not affect the others; pass --partial to accept this",
 		human.Count(left.Skipped, "record is", "records are"), strings.Join(left.Causes(), "; "))
 }
 
@@ -304,7 +308,7 @@ func (c *loadCmd) paths() []string {
 
 // source opens the file, or standard input.
 func (c *loadCmd) source(ctx context.Context) (*input, error) {
-	in := &input{label: "Loading", left: load.LeftOut{Commands: c.Commands}}
+	in := &input{label: "Loading", left: load.LeftOut{Commands: c.Commands, Encoding: c.Encoding}}
 	if c.Demo != "" {
 		return in, nil
 	}

@@ -26,26 +26,26 @@ import (
 
 // datasetFlags are the flags of a load of ordinary files.
 type datasetFlags struct {
-	Key       string   `placeholder:"TEMPLATE" help:"Store each record of a table or a JSON file under this key, such as 'product:#{id}'. #{a.b} is a nested field, and #{#} the record's number."`
-	As        string   `placeholder:"TYPE" help:"With --key: hash, json or string (default: hash for tables, json for documents)."`
-	TTL       string   `placeholder:"DURATION" help:"With --key: expire the keys after this time, such as 3600, 90m or 7d."`
-	Type      []string `placeholder:"COLUMN=TYPE" help:"With --key: convert a column to text, tag, number (or decimal-point, decimal-comma), boolean, date (or date-dmy, date-mdy), geo (or geo-latlon), json or vector, or skip it. NAME=geo:LON:LAT combines two columns."`
-	Index     string   `placeholder:"NAME" help:"With --key: derive a search index from the columns, and create it. If it exists, it is kept and determines the types."`
-	Language  string   `placeholder:"NAME" help:"With --index: the language of the text, such as german or chinese (default: chosen by the script)."`
-	Rejects   string   `placeholder:"FILE" help:"With --key: save malformed records in this file, and load the others. If there are any, the exit code is 1 unless --partial is set."`
-	Separator string   `placeholder:"CHAR" help:"With --key: the separator of a table, such as ';' or tab (default: detected)."`
-	Header    string   `placeholder:"LINE" help:"With --key: the line number of a table's header, or none (default: detected)."`
-	Quote     string   `placeholder:"STYLE" help:"With --key: how a table escapes quotes in quoted cells: double (the default), backslash, none if it does not quote cells, or postgres for the text format of COPY."`
-	Encoding  string   `placeholder:"NAME" help:"With --key: the encoding, such as windows-1251 or shift_jis (default: Unicode or windows-1252)."`
-	Records   string   `placeholder:"PATH" help:"With --key: the member of a JSON object that has the array of records, such as data.items."`
-	Null      string   `placeholder:"TEXT" help:"With --key: the text of a cell that stands for null, such as NULL or NA."`
-	Sheet     string   `placeholder:"NAME" help:"With --key: the sheet of a workbook, by its name or its number from 1."`
-	Member    string   `placeholder:"NAME" help:"With --key: the file to read from a zip archive."`
+	Key       string            `placeholder:"TEMPLATE" help:"Store each record of a table or a JSON file under this key, such as 'product:#{id}'. #{a.b} is a nested field, and #{#} the record's number."`
+	As        string            `placeholder:"TYPE" help:"With --key: hash, json or string (default: hash for tables, json for documents)."`
+	TTL       string            `placeholder:"DURATION" help:"With --key: expire the keys after this time, such as 3600, 90m or 7d."`
+	Type      []string          `placeholder:"COLUMN=TYPE" help:"With --key: convert a column to text, tag, number (or decimal-point, decimal-comma), boolean, date (or date-dmy, date-mdy), geo (or geo-latlon), json or vector, or skip it. NAME=geo:LON:LAT combines two columns."`
+	Index     string            `placeholder:"NAME" help:"With --key: derive a search index from the columns, and create it. If it exists, it is kept and determines the types."`
+	Language  string            `placeholder:"NAME" help:"With --index: the language of the text, such as german or chinese (default: chosen by the script)."`
+	Rejects   string            `placeholder:"FILE" help:"With --key: save malformed records in this file, and load the others. If there are any, the exit code is 1 unless --partial is set."`
+	Separator string            `placeholder:"CHAR" help:"With --key: the separator of a table, such as ';' or tab (default: detected)."`
+	Header    string            `placeholder:"LINE" help:"With --key: the line number of a table's header, or none (default: detected)."`
+	Quote     string            `placeholder:"STYLE" help:"With --key: how a table escapes quotes in quoted cells: double (the default), backslash, none if it does not quote cells, or postgres for the text format of COPY."`
+	Encoding  textfile.Encoding `placeholder:"NAME" help:"The encoding of a text without a byte-order mark, such as windows-1252, shift_jis or utf-16le (default: UTF-8)."`
+	Records   string            `placeholder:"PATH" help:"With --key: the member of a JSON object that has the array of records, such as data.items."`
+	Null      string            `placeholder:"TEXT" help:"With --key: the text of a cell that stands for null, such as NULL or NA."`
+	Sheet     string            `placeholder:"NAME" help:"With --key: the sheet of a workbook, by its name or its number from 1."`
+	Member    string            `placeholder:"NAME" help:"With --key: the file to read from a zip archive."`
 }
 
-// wantsDataset reports whether any of the flags is set.
+// wantsDataset reports whether a flag is set that applies only with --key.
 func (f *datasetFlags) wantsDataset() bool {
-	return cmp.Or(f.Key, f.As, f.TTL, f.Index, f.Separator, f.Header, f.Quote, f.Encoding, f.Records,
+	return cmp.Or(f.Key, f.As, f.TTL, f.Index, f.Separator, f.Header, f.Quote, f.Records,
 		f.Language, f.Rejects, f.Null, f.Sheet, f.Member) != "" || len(f.Type) > 0
 }
 
@@ -83,7 +83,7 @@ func (f *datasetFlags) datasetOptions() (o load.DatasetOptions, err error) {
 func (c *loadCmd) openDataset(ctx context.Context, left *load.LeftOut) (d *load.Dataset, err error) {
 	o, err := c.datasetOptions()
 	if err == nil && c.Key != "" {
-		o.Replace = c.Replace
+		o.Replace, o.Partial = c.Replace, c.Partial
 		d, err = load.NewDataset(ctx, o, left)
 	}
 	if err != nil {
@@ -186,7 +186,7 @@ func printIndented(w io.Writer, lines []string) {
 func (c *loadCmd) advise(out *output, access wire.Access, err error) error {
 	e, _ := errors.AsType[*load.NoKeyError](err)
 	if errors.Is(err, load.ErrNoManifest) || e != nil && len(c.File) > 1 && !c.wantsDataset() {
-		advice := load.AdvisePaths(context.Background(), c.File, dataset.Options{})
+		advice := load.AdvisePaths(context.Background(), c.File, dataset.Options{Encoding: c.Encoding})
 		if !errors.As(advice, &e) && e == nil {
 			return fmt.Errorf("%w; it cannot be read as a table either: %w", err, advice)
 		}

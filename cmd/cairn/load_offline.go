@@ -82,7 +82,7 @@ func (c *loadCmd) offlineInputs(out *output) (inputs []*load.Input, err error) {
 		return []*load.Input{d.Input()}, c.examine(out, d, left)
 	}
 	for _, path := range c.paths() {
-		in, err := load.OpenInput(path, c.Commands)
+		in, err := load.OpenInput(path, c.Commands, c.Encoding)
 		if err != nil {
 			return nil, err
 		}

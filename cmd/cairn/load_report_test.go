@@ -18,8 +18,8 @@ func TestLoadDryRunAndJSON(t *testing.T) {
 	for _, c := range []struct {
 		input            string
 		dryRun, complete bool
-		stored           int64
-	}{{valid, true, true, 0}, {valid + "c,unknown,3\n", true, false, 0}, {valid, false, true, 2}} {
+		keys, stored     int64
+	}{{valid, true, true, 2, 0}, {valid + "c,unknown,3\n", true, false, 0, 0}, {valid + "c,unknown,3\n", false, false, 0, 0}, {valid, false, true, 2, 2}} {
 		if err := os.WriteFile(path, []byte(c.input), 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -32,7 +32,7 @@ func TestLoadDryRunAndJSON(t *testing.T) {
 		if err := json.Unmarshal([]byte(stdout), &report); err != nil {
 			t.Fatalf("%q: %v in %q; %s", args, err, stdout, stderr)
 		}
-		if (code == exitOK) != c.complete || report.Complete != c.complete || report.DryRun != c.dryRun || report.Keys == nil || *report.Keys != 2 {
+		if (code == exitOK) != c.complete || report.Complete != c.complete || report.DryRun != c.dryRun || report.Keys == nil || *report.Keys != c.keys {
 			t.Errorf("%q: got exit code %d and %s", args, code, stdout)
 		}
 		if n := mustReply(t, node, "DBSIZE").Int(); n != c.stored {

@@ -34,9 +34,10 @@ type importRequest struct {
 	Separator           byte
 	Header              int
 	Quote               textfile.Quoting
-	Encoding, Records   string
+	Encoding            textfile.Encoding
+	Records             string
 	Null, Sheet, Member string
-	Replace             bool
+	Replace, Partial    bool
 }
 
 func (req *importRequest) format() dataset.Options {
@@ -48,7 +49,7 @@ func (req *importRequest) format() dataset.Options {
 
 // open returns the dataset of an upload, which the caller must close.
 func (req *importRequest) open(ctx context.Context, u *upload, left *load.LeftOut) (d *load.Dataset, err error) {
-	o := load.DatasetOptions{Format: req.format(), Mapping: req.Options, Replace: req.Replace}
+	o := load.DatasetOptions{Format: req.format(), Mapping: req.Options, Replace: req.Replace, Partial: req.Partial}
 	if req.TTL != "" {
 		if o.TTL, err = load.ParseTTL(req.TTL); err != nil {
 			return nil, fmt.Errorf("--ttl %q: %w", req.TTL, err)
@@ -109,7 +110,7 @@ func (c *Console) previewImport(s *session, r *http.Request) (any, error) {
 
 // advise describes the file, and completes a request that has no key template.
 func (out *importPreview) advise(l *load.Loader, u *upload, req *importRequest) error {
-	format := req.format()
+	format := req.format().ForSurvey()
 	err := format.Validate()
 	if err != nil {
 		return err

@@ -48,7 +48,7 @@ func TestImport(t *testing.T) {
 	if p := preview(table); !strings.Contains(p.Error, "no column") || len(p.Advice.Columns) != 3 {
 		t.Errorf("unknown column: got %+v", p)
 	}
-	table.Key = "p:#{id}"
+	table.Key, table.Partial = "p:#{id}", true
 	if p := preview(table); p.Keys != 2 || p.Skipped != 2 || p.Partial || p.First[0].Word != "p:007" || !strings.HasPrefix(p.Index, "FT.CREATE products") {
 		t.Errorf("got %+v", p)
 	}

@@ -57,7 +57,7 @@ function optionsForm() {
   };
   parts.format = el('details', { oninput }, el('summary', { class: 'small' }, 'File format'), el('div', { class: 'find' },
     field('Separator', menu('separator', { detect: '', comma: ',', semicolon: ';', tab: '\t', 'vertical bar': '|', colon: ':', space: ' ' })),
-    field('Quotes', menu('quote', { double: '', backslash: 'backslash', none: 'none', 'PostgreSQL text': 'postgres' })),
+    field('Quotes', menu('quote', { automatic: '', double: 'double', backslash: 'backslash', none: 'none', 'PostgreSQL text': 'postgres' })),
     field('Header line', input('header', 'a number, or none'), 'short'), field('Encoding', input('encoding', 'such as windows-1251'), 'short'),
     field('JSON array', input('records', 'such as data.items'), 'short'), field('Null', input('null', 'such as NULL'), 'short'),
     field('Sheet', input('sheet', 'a name or a number'), 'short'), field('Zip member', input('member', 'such as data.csv'), 'short'),
@@ -65,7 +65,8 @@ function optionsForm() {
   return el('form', { class: 'card find options', onsubmit, oninput: () => refresh(typingPause) },
     field('Key', input('key'), 'grow'), field('Type', menu('as', { automatic: '', hash: 'hash', JSON: 'json', string: 'string' })),
     field('TTL', input('ttl', 'none, or such as 7d'), 'short'), field('Search index', input('index', 'none'), 'short'),
-    field('Numbered keys', menu('replace', { 'must be new': '', 'may exist': 'yes' })), parts.start,
+    field('Numbered keys', menu('replace', { 'must be new': '', 'may exist': 'yes' })),
+    field('Losses (--partial)', menu('partial', { refuse: '', accept: 'yes' })), parts.start,
     el('p', { class: 'soft small' }, "Each record becomes one key. #{name} is the value of a column, and #{#} is the record's number."), parts.format, parts.failure);
 }
 
@@ -95,11 +96,11 @@ async function choose(chosen) {
 }
 
 function request() {
-  const { separator, header, replace, ...rest } = Object.fromEntries(new FormData(parts.form));
+  const { separator, header, replace, partial, ...rest } = Object.fromEntries(new FormData(parts.form));
   if (!/^(none|[1-9]\d{0,8})?$/.test(header)) throw new Error('--header: expected a line number from 1, or none');
   return {
     ...rest, file, separator: separator ? separator.charCodeAt(0) : 0, header: header === 'none' ? noHeader : Number(header),
-    replace: !!replace, types: [...types].filter(([, type]) => type).map((pair) => pair.join('=')),
+    replace: !!replace, partial: !!partial, types: [...types].filter(([, type]) => type).map((pair) => pair.join('=')),
   };
 }
 

@@ -15,7 +15,7 @@ import (
 type csvReader struct {
 	table
 	rows    textfile.Rows
-	charset *textfile.Charset
+	charset textfile.Charset
 
 	line      int // on which the current row starts
 	rawHeader string
@@ -23,20 +23,20 @@ type csvReader struct {
 	// sawExact is set once a row was as wide as the header. A further, empty cell is then a sign of
 	// shifted columns, rather than of a program that ends each row with a separator.
 	sawExact bool
-	sawShort bool
-	// mayBeEscaped is set until the user has chosen a convention for backslashes, or has been warned.
-	mayBeEscaped bool
+	plain    bool // the format is that of COPY
+	// declared is set if the user has chosen the convention for quotes and backslashes.
+	declared bool
 }
 
-func readCSV(in *bufio.Reader, l layout, charset *textfile.Charset, o Options, fn func(*Record) error) error {
+func readCSV(in *bufio.Reader, l layout, charset textfile.Charset, o Options, fn func(*Record) error) error {
 	t := &csvReader{
-		notes: newNotes(o.Note), plain: o.Quoting == textfile.PostgresText,
+		notes: newNotes(o), plain: o.Quoting == textfile.PostgresText,
 		charset: charset,
 		rows: textfile.Rows{
 			Lines: &textfile.Lines{In: in, Limit: MaxRecord}, Separator: l.separator, Padded: l.padded,
 			Quoting: o.Quoting, Null: o.Null, KeepText: o.Reject != nil,
 		},
-		mayBeEscaped: o.Quoting != textfile.PostgresText,
+		declared: o.Quoting != "",
 	}
 	if l.separator == '\t' { // most writers of TSV do not escape quotes
 		t.rows.Quoting = cmp.Or(o.Quoting, textfile.LenientQuotes)
@@ -44,7 +44,7 @@ func readCSV(in *bufio.Reader, l layout, charset *textfile.Charset, o Options, f
 	if err := t.readHeader(l); err != nil {
 		return t.fail(err)
 	}
-	return t.each(t.read, fn)
+	return eachRecord(t.read, fn)
 }
 
 func (t *csvReader) position() Position { return Position{"line", t.line} }
@@ -64,8 +64,8 @@ func (t *csvReader) nextRow() (cells []string, malformed, err error) {
 		}
 		return nil, fmt.Errorf("%w (--quote none, --quote backslash and --quote postgres read other conventions)", err), nil
 	}
-	for i := range cells {
-		if cells[i], malformed = t.charset.Decode(cells[i], t.line); malformed != nil {
+	for _, cell := range cells {
+		if malformed = t.charset.Check(cell); malformed != nil {
 			return nil, malformed, nil
 		}
 	}
@@ -114,8 +114,9 @@ func (t *csvReader) read(r *Record) error {
 	if t.names == nil {
 		t.setHeader(t.columnNames(len(cells)))
 	}
-	t.checkLineBreaks(cells)
-	t.checkEscapes(cells)
+	if err := cmp.Or(t.checkLineBreaks(cells), t.checkEscapes(cells)); err != nil {
+		return t.fail(err)
+	}
 	if r.malformed = t.checkWidth(r, cells); r.malformed == nil {
 		t.setFields(r, cells)
 	}
@@ -137,61 +138,64 @@ func (t *csvReader) setFields(r *Record, cells []string) {
 	}
 }
 
-// checkWidth accepts a row without its last cells, which some programs omit if they are empty. A
-// stray line break or quote leaves such rows too, so they are rejected if they can be saved.
+// checkWidth fails if a row does not match the header. Some programs omit the last cells if they are
+// empty, but a lost separator or a stray line break leaves a short row too, with shifted values.
 func (t *csvReader) checkWidth(r *Record, cells []string) error {
 	switch n := len(cells); {
 	case t.plain && n != len(t.names):
 		return fmt.Errorf("the row has %d cells, but the table has %d columns", n, len(t.names))
 	case t.plain && !t.rows.Terminated():
-		t.addf("warning: line %d has no line end, which COPY always writes; the file may be truncated", t.line)
+		return t.lose("line end", "the last row may be truncated, because it lacks the line end that COPY always writes")
 	case n > len(t.names) && textfile.HasText(cells[t.named:]), n > len(t.names) && t.sawExact:
 		return fmt.Errorf("the row has %d cells, but the header has %d: put quotes around a cell that contains %q, or pass --header",
 			n, len(t.names), t.rows.Separator)
 	case n >= t.named:
 		t.sawExact = t.sawExact || n == len(t.names)
-		t.checkUnnamed(cells, r.Position)
+		t.noteUnnamed(cells, r.Position)
 	case n == 1:
 		r.NotData = "lines without a separator"
-	case !t.rows.Terminated() && !t.sawShort:
+	case !t.rows.Terminated() && !t.seen["short"]:
 		return fmt.Errorf("the file is truncated: the last row has %d of %d cells", n, t.named)
 	case t.rows.KeepText:
-		return fmt.Errorf("the row has %d of %d cells: without --rejects, its last columns are read as empty", n, t.named)
-	case !t.sawShort:
-		t.sawShort = true
-		t.addf("warning: line %d has %d of %d cells; the last columns of such rows are read as empty", t.line, n, t.named)
+		return fmt.Errorf("the row has %d of %d cells: with --partial and without --rejects, its last columns are read as empty", n, t.named)
+	default:
+		return t.lose("short", "a row has only %d of %d cells, and reading its last columns as empty may misplace its values", n, t.named)
 	}
 	return nil
 }
 
-// checkEscapes points out the signs of PostgreSQL's text format. They do not select that format,
+// checkEscapes looks for the signs of PostgreSQL's text format. They do not select that format,
 // because other files have them too, and decoding would corrupt a path such as C:\new.
-func (t *csvReader) checkEscapes(cells []string) {
-	const fix = "if the file is in the text format of PostgreSQL's COPY, pass --quote postgres"
-	if !t.rows.Backslash || !t.mayBeEscaped {
-		return
+func (t *csvReader) checkEscapes(cells []string) error {
+	if !t.rows.Backslash || t.declared {
+		return nil
 	}
-	switch {
-	case t.rows.Null == "" && slices.Contains(cells, textfile.PostgresNull):
-		t.mayBeEscaped = false
-		t.addf(`warning: line %d has \N, which is read as text; %s, or else --null '\N' to read it as null`, t.line, fix)
-	case t.rows.Quoting == textfile.LenientQuotes && slices.ContainsFunc(cells, textfile.LooksEscaped) && t.first("escapes"):
-		t.addf("warning: line %d has backslashes, which are read as text; %s", t.line, fix)
+	hasTabs := t.rows.Separator == '\t'
+	switch hasNull := t.rows.Null == "" && slices.Contains(cells, textfile.PostgresNull); {
+	case hasNull && hasTabs:
+		return errors.New(`\N may be null or text: pass --quote postgres for the text format of PostgreSQL's COPY, ` +
+			`--null '\N' to read only that as null, or --quote none to store it as text`)
+	case hasNull && t.first("null"):
+		t.addf(`note: line %d has \N, which is stored as written; --null '\N' reads it as null`, t.line)
+	case hasTabs && slices.ContainsFunc(cells, textfile.LooksEscaped) && t.first("escapes"):
+		t.addf("note: line %d has backslashes, which are stored as written; --quote postgres decodes the escapes of COPY", t.line)
 	}
+	return nil
 }
 
-// checkLineBreaks detects two stray quotes that have joined rows: the result has as many separators
-// as its lines would have as rows.
-func (t *csvReader) checkLineBreaks(cells []string) {
-	breaks := t.rows.Lines.Number - t.line
-	if breaks == 0 || t.named < 2 || t.plain || t.rows.Quoting == textfile.DoubledQuotes {
-		return
+// checkLineBreaks detects two stray quotes that have joined rows: each line of the result has the
+// separators of a row. Prose can have as many commas by chance, so it needs further evidence.
+func (t *csvReader) checkLineBreaks(cells []string) error {
+	if t.rows.Lines.Number == t.line || t.named < 2 || t.declared {
+		return nil
 	}
 	separator := string(t.rows.Separator)
 	for line := range strings.Lines(strings.Join(cells, separator)) {
-		if strings.Count(line, separator) != len(t.names)-1 {
-			return
+		first, _, _ := strings.Cut(line, separator)
+		if strings.Count(line, separator) != len(t.names)-1 || separator != "\t" && !isValue(first) {
+			return nil
 		}
 	}
-	t.addf("warning: quotes join lines %d to %d into one row; if they are separate rows, pass --quote none", t.line, t.line+breaks)
+	return fmt.Errorf("quotes join the lines up to %d, which may be separate rows: pass --quote none if they are, and otherwise --quote double",
+		t.rows.Lines.Number)
 }

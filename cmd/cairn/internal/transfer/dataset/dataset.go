@@ -17,9 +17,9 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/loss"
 	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/textfile"
 	"github.com/cairndb/cairn/engine/rdb"
-	"golang.org/x/text/encoding/htmlindex"
 )
 
 // MaxRecord is the maximum size of a record, in bytes.
@@ -33,9 +33,9 @@ const NoHeader = -1
 
 // Options override what Read detects. The zero value detects everything.
 type Options struct {
-	Separator byte   // between the cells of a table
-	Header    int    // the line on which a table's header starts, or NoHeader
-	Encoding  string // a name such as windows-1251; a byte-order mark takes precedence
+	Separator byte // between the cells of a table
+	Header    int  // the line on which a table's header starts, or NoHeader
+	Encoding  textfile.Encoding
 	Quoting   textfile.Quoting
 	Records   string // the path to the array of records inside a JSON object, such as data.items
 	Null      string // the text of a cell or a partition that stands for null
@@ -44,6 +44,8 @@ type Options struct {
 
 	// Expected lists names that the user has referred to. They help to find a table's header.
 	Expected []string
+	// Loss decides whether a value that cannot be read exactly is an error.
+	Loss *loss.Policy
 	// Note, if set, receives remarks on how the file was interpreted.
 	Note func(text string)
 	// Reject, if set, receives each malformed record after which reading can continue, in the order
@@ -55,8 +57,8 @@ type Options struct {
 
 // Validate reports an invalid option.
 func (o Options) Validate() error {
-	if _, err := htmlindex.Get(cmp.Or(o.Encoding, "utf-8")); err != nil {
-		return fmt.Errorf("--encoding %s is unknown: use a name such as windows-1251, macintosh, shift_jis or gbk", textfile.Quote(o.Encoding))
+	if err := o.Encoding.Validate(); err != nil {
+		return err
 	}
 	if !slices.Contains([]textfile.Quoting{"", textfile.DoubledQuotes, textfile.BackslashQuotes, textfile.NoQuotes, textfile.PostgresText}, o.Quoting) {
 		return fmt.Errorf("--quote %s: expected double, backslash, postgres or none", textfile.Quote(string(o.Quoting)))
@@ -65,6 +67,13 @@ func (o Options) Validate() error {
 		return fmt.Errorf("--separator cannot be %q", o.Separator)
 	}
 	return nil
+}
+
+// ForSurvey returns the options for a pass that only describes a file. It stores nothing, so it
+// leaves it to the load to refuse a loss.
+func (o Options) ForSurvey() Options {
+	o.Loss = loss.NewPolicy(func(string) {}, map[loss.Option]bool{loss.Partial: true})
+	return o
 }
 
 // allowOnly fails if an option is set that applies only to other kinds of files.
@@ -112,7 +121,11 @@ func read(name string, source io.Reader, o Options, fn func(*Record) error) erro
 	case compressed && o.inArchive:
 		return errNestedArchive
 	}
-	fn = withPartitions(name, o, fn)
+	partitions, err := partitionsOf(name, o)
+	if err != nil {
+		return err
+	}
+	fn = withPartitions(partitions, newNotes(o), fn)
 	head, _ := in.Peek(8)
 	if !IsContainer(head) {
 		return readText(name, in, o, fn)
@@ -140,19 +153,7 @@ func readText(name string, in *bufio.Reader, o Options, fn func(*Record) error) 
 	if err := o.allowOnly("a text file", "--separator", "--header", "--encoding", "--records"); err != nil {
 		return err
 	}
-	in, isUnicode := textfile.DecodeUnicode(in)
-	if !isUnicode && o.Encoding != "" {
-		e, err := htmlindex.Get(o.Encoding)
-		if err != nil {
-			return err
-		}
-		// The decoder for UTF-8 would replace invalid bytes, instead of reporting them.
-		if canonical, _ := htmlindex.Name(e); canonical != "utf-8" {
-			in = bufio.NewReaderSize(e.NewDecoder().Reader(in), bufferSize)
-		}
-		isUnicode = true
-	}
-	charset := &textfile.Charset{Unicode: isUnicode, Fix: "save the file as UTF-8, or pass --encoding", Note: o.Note}
+	in, charset := textfile.Decode(in, o.Encoding)
 	head, err := textfile.Head(in, headRows, bufferSize)
 	mayBeJSON := o.Separator == 0 && o.Header == 0 && o.Quoting != textfile.PostgresText
 	isJSON := mayBeJSON && startOfJSON.Match(head)
@@ -165,6 +166,8 @@ func readText(name string, in *bufio.Reader, o Options, fn func(*Record) error) 
 		return errors.New("an RDB file names its own keys: load it without --key")
 	case bytes.HasPrefix(head, []byte("PGCOPY\n\xff")):
 		return errors.New("the file is in the binary format of PostgreSQL's COPY: export the table as CSV or text")
+	case textfile.CheckStart(head) != nil:
+		return textfile.CheckStart(head)
 	case o.Quoting != textfile.PostgresText && startOfMarkup.Match(head):
 		return errors.New("the file is XML or HTML: convert it to CSV or JSON")
 	case o.Reject != nil && o.Records == "" && (isJSON || mayBeJSON && strings.Contains(Ext(name), "json")) && isJSONLines(head):

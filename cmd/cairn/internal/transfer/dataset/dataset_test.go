@@ -11,13 +11,22 @@ import (
 	"github.com/cockroachdb/datadriven"
 	"pgregory.net/rapid"
 
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/loss"
 	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/textfile"
 )
 
-// describe returns a line for each note, record, rejected record and error.
+func partial(report func(string)) *loss.Policy {
+	return loss.NewPolicy(report, map[loss.Option]bool{loss.Partial: true})
+}
+
+// describe returns a line for each note, record, rejected record and error. If o has a policy, it
+// accepts losses and includes them.
 func describe(name string, in io.Reader, o Options, rejects bool) string {
 	var b strings.Builder
 	o.Note = func(text string) { fmt.Fprintln(&b, text) }
+	if o.Loss != nil {
+		o.Loss = partial(o.Note)
+	}
 	if rejects {
 		o.Reject = func(r *Record, cause error) error {
 			header, text := r.Original()
@@ -55,6 +64,9 @@ func TestRead(t *testing.T) {
 		d.MaybeScanArgs(t, "null", &o.Null)
 		d.MaybeScanArgs(t, "sheet", &o.Sheet)
 		d.MaybeScanArgs(t, "quote", (*string)(&o.Quoting))
+		if d.HasArg("partial") {
+			o = o.ForSurvey()
+		}
 		content := strings.NewReplacer("→", "\t", "¶", "").Replace(d.Input) + "\n"
 		if d.Cmd == "sheet" {
 			content = zipOf(t, workbookParts(d.HasArg("1904"), strings.Split(content, "==\n")...))
@@ -70,7 +82,7 @@ func TestRejectsLoseNothing(t *testing.T) {
 		o      Options
 		pieces []string
 	}{
-		{"a,b\r\n", Options{Header: 1, Separator: ','}, []string{"1", ",2", `,"x`, `"y`, `z"`, "\xff", "é"}},
+		{"a,b\r\n", Options{Header: 1, Separator: ',', Quoting: textfile.DoubledQuotes}, []string{"1", ",2", `,"x`, `"y`, `z"`, "\xff", "é"}},
 		{strings.Repeat("{}\r\n", 10), Options{}, []string{`{"a":1}x`, `{"a":`, `NaN}x`, `"`, "[", "\xff"}},
 	}
 	rapid.Check(t, func(t *rapid.T) {
@@ -125,7 +137,7 @@ func TestPostgresFiles(t *testing.T) {
 		"a\tb\n\n\t\n":         `"b"}` + "\n" + `line 3: {"column1":"","column2":""}`,
 		"<p><b>\x01\n":         `{"column1":"<p><b>\u0001"}`,
 		"sep=;\n":              `{"column1":"sep=;"}`,
-		"1\t100\n2\t1":         "line 2 has no line end",
+		"1\t100\n2\t1":         "line 2: the last row may be truncated",
 		"abc\x00\n":            "the file is binary",
 		"PGCOPY\n\xff\r\n\x00": "binary format of PostgreSQL",
 	} {

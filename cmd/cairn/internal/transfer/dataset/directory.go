@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/loss"
 	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/textfile"
 )
 
@@ -20,14 +21,14 @@ const maxFiles = 100_000
 
 // Files returns the data files in and below a directory, sorted by name. It returns any other path
 // unchanged. note receives remarks, such as on files that are ignored.
-func Files(path string, note func(text string)) ([]string, error) {
+func Files(path string, policy *loss.Policy, note func(text string)) ([]string, error) {
 	info, err := os.Stat(path)
 	if err != nil {
 		return nil, err
 	}
 	if !info.IsDir() {
 		if err := checkEnclosingTable(filepath.Dir(path)); err != nil && Ext(path) == ".parquet" {
-			note("warning: " + err.Error())
+			return []string{path}, policy.Check(loss.Partial, "%v", err)
 		}
 		return []string{path}, nil
 	}
@@ -41,6 +42,13 @@ func Files(path string, note func(text string)) ([]string, error) {
 	if len(l.files) == 0 {
 		return nil, fmt.Errorf("%s: the directory has no data files", path)
 	}
+	for _, other := range l.underscored {
+		if !other.isDir && Ext(other.path) != Ext(l.files[0]) {
+			note(fmt.Sprintf("ignored: %q, which is not a data file", other.path))
+		} else if err := policy.Check(loss.Partial, "%q is skipped, as in Hive and Spark, because its name starts with _", other.path); err != nil {
+			return nil, err
+		}
+	}
 	return l.files, nil
 }
 
@@ -53,8 +61,14 @@ var (
 
 // listing collects the files of one table.
 type listing struct {
-	files []string
-	note  func(string)
+	files       []string
+	underscored []underscored // the entries that may or may not belong to it
+	note        func(string)
+}
+
+type underscored struct {
+	path  string
+	isDir bool
 }
 
 // addDirectory follows symbolic links. open has the directory and those around it.
@@ -75,8 +89,10 @@ func (l *listing) add(path string, open []fs.FileInfo) error {
 	switch info, err := os.Stat(path); {
 	case err != nil:
 		return err
-	case info.Name()[0] == '_' && !strings.Contains(info.Name(), "="): // as in Hive, Spark and Arrow
-		l.note(fmt.Sprintf("ignored: %q, because its name starts with _", path))
+	case info.Name() == "_temporary":
+		l.note(fmt.Sprintf("ignored: %q, which has the files of an unfinished write", path))
+	case info.Name()[0] == '_' && !strings.Contains(info.Name(), "="):
+		l.underscored = append(l.underscored, underscored{path, info.IsDir()})
 	case slices.ContainsFunc(open, func(dir fs.FileInfo) bool { return os.SameFile(dir, info) }):
 		return fmt.Errorf("%q is a link to a directory that contains it", path)
 	case info.IsDir():

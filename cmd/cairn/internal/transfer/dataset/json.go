@@ -21,9 +21,8 @@ var errTooDeep = fmt.Errorf("the record is nested deeper than %d levels", json.M
 // package encoding/json would neither count lines nor bound the size of a value.
 type jsonReader struct {
 	in      *bufio.Reader
-	charset *textfile.Charset
+	charset textfile.Charset
 	fn      func(*Record) error
-	notes   *notes
 	rejects bool // Options.Reject is set
 
 	line    int  // of the next byte
@@ -35,8 +34,8 @@ type jsonReader struct {
 	record                Record
 }
 
-func newJSONReader(in *bufio.Reader, charset *textfile.Charset, o Options, fn func(*Record) error) *jsonReader {
-	return &jsonReader{in: in, charset: charset, fn: fn, notes: newNotes(o.Note), rejects: o.Reject != nil, line: 1}
+func newJSONReader(in *bufio.Reader, charset textfile.Charset, o Options, fn func(*Record) error) *jsonReader {
+	return &jsonReader{in: in, charset: charset, fn: fn, rejects: o.Reject != nil, line: 1}
 }
 
 // sequence reads all values. path is as Options.Records.
@@ -221,18 +220,12 @@ func (r *jsonReader) value() (Field, error) {
 		r.record.raw = string(r.text)
 	}
 	if r.hasCapitals {
-		r.text, r.compact = replaceNonFinite(r.text), replaceNonFinite(r.compact)
+		r.text, r.compact = quoteNonFinite(r.text), quoteNonFinite(r.compact)
 	}
 	if cause == nil {
-		var text string
-		if text, cause = r.charset.Decode(string(r.compact), line); cause == nil {
-			if len(text) != len(r.compact) {
-				r.text = bytes.ToValidUTF8(r.text, []byte("?"))
-			}
+		text := string(r.compact)
+		if cause = r.charset.Check(text); cause == nil {
 			if _, r.parsed, cause = json.ParseInto(r.parsed[:0], r.text, json.Exact); cause == nil {
-				if r.hasCapitals && r.notes.first("NaN") {
-					r.notes.addf("the file has NaN or infinite numbers, first in line %d; they are read as null", line)
-				}
 				return fieldOf("", gjson.Parse(text)), nil
 			}
 		}
@@ -242,8 +235,8 @@ func (r *jsonReader) value() (Field, error) {
 
 var nonFiniteNames = [][]byte{[]byte("NaN"), []byte("Infinity"), []byte("-Infinity")}
 
-// replaceNonFinite replaces the numbers that Python and DuckDB write, but JSON lacks, with null.
-func replaceNonFinite(text []byte) []byte {
+// quoteNonFinite turns the numbers that Python and DuckDB write, but JSON lacks, into strings.
+func quoteNonFinite(text []byte) []byte {
 	result, copied := make([]byte, 0, len(text)+len(text)/3), 0
 	for i, inString := 0, false; i < len(text); i++ {
 		switch c := text[i]; {
@@ -254,7 +247,7 @@ func replaceNonFinite(text []byte) []byte {
 		case !inString && i >= copied:
 			for _, name := range nonFiniteNames {
 				if c == name[0] && bytes.HasPrefix(text[i:], name) {
-					result, copied = append(append(result, text[copied:i]...), "null"...), i+len(name)
+					result, copied = json.AppendQuoted(append(result, text[copied:i]...), name), i+len(name)
 				}
 			}
 		}

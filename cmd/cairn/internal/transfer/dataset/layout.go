@@ -28,6 +28,7 @@ type layout struct {
 // reading is the interpretation of a file's first rows with one separator.
 type reading struct {
 	separator byte
+	title     []sampleRow // the rows above the header, unless the user has chosen it
 	rows      []sampleRow // starting with the header
 	expected  bool        // the header has a name that the user has referred to
 	regular   int         // the rows that are as wide as the header, if it has several cells
@@ -92,18 +93,21 @@ func (r *reading) skipTitle(o Options) {
 		if rival >= 0 {
 			r.rival = r.rows[rival].line
 		}
-		r.rows = r.rows[header:]
+		r.title, r.rows = r.rows[:header], r.rows[header:]
 	}
 	r.expected = r.rows[0].hasAny(o.Expected)
 }
 
 // checkHeader fails if the header is in doubt. textOf returns a line or row, as unit specifies.
 func (r *reading) checkHeader(o Options, unit string, textOf func(number int) string) error {
-	switch at := r.rows[0].line; {
+	switch at, records := r.rows[0].line, findRecords(r.title, r.rows[0]); {
 	case r.rival != 0:
 		a, b := min(at, r.rival), max(at, r.rival)
 		return fmt.Errorf("%s: the header may be %s, or %s in %s: pass --header with its %s number",
 			Position{unit, a}, textfile.Quote(textOf(a)), textfile.Quote(textOf(b)), Position{unit, b}, unit)
+	case records != 0:
+		return fmt.Errorf("%s: %s may start another table, above the header %s in %s: save each table in its own file, or pass --header %d to skip it",
+			Position{unit, records}, textfile.Quote(textOf(records)), textfile.Quote(textOf(at)), Position{unit, at}, at)
 	case o.Header != 0 || r.expected:
 	case startsWithData(r.rows), slices.Contains(r.rows[0].cells, textfile.PostgresNull):
 		return fmt.Errorf("%s: %s looks like data rather than a header: pass --header none, or --header with the header's %s number",

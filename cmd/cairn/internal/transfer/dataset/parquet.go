@@ -69,10 +69,10 @@ func readParquet(file *io.SectionReader, memory int, o Options, fn func(*Record)
 		}
 	}()
 	footer := readFooter(file)
-	notes := newNotes(o.Note)
+	notes := newNotes(o)
 	root := parseSchema(footer.Schema, notes)
 	footer.validate(root.leaves, file.Size())
-	footer.checkUnits(root, notes)
+	footer.applyUnits(root, notes)
 	r.index, r.record.nestedTimes = footer.rangeIndex(root, notes), root.nestedTimes()
 	for _, group := range footer.RowGroups {
 		for i, c := range root.leaves {

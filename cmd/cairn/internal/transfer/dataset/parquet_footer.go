@@ -41,6 +41,16 @@ type keyValue struct {
 	Value string `thrift:"2,optional"`
 }
 
+// metadata returns the value of a key, or "".
+func (f *parquetFooter) metadata(key string) string {
+	for _, m := range f.Metadata {
+		if m.Key == key {
+			return m.Value
+		}
+	}
+	return ""
+}
+
 type chunkMetadata struct {
 	Type             format.Type             `thrift:"1,required"`
 	Codec            format.CompressionCodec `thrift:"4,required"`

@@ -150,17 +150,13 @@ func (r *rowAssembler) scalar(c *parquetColumn) Kind {
 	switch text := r.text[start:]; {
 	case c.kind == Object:
 		r.compactJSON(start, c.depth)
-	case c.kind == Number && len(text) == 0:
-		if !c.noted {
-			r.note(fmt.Sprintf("%s has NaN or infinite numbers, first in %s; they are read as null", textfile.Quote(c.label), r.record.Position))
-		}
-		c.noted = true
-		return Null
+	case c.kind == Number && text[len(text)-1] > '9': // NaN or infinity
+		return String
 	case c.kind == Binary && !c.noted && len(text) > 0:
 		// Some writers do not annotate strings. A guess for each value would mix text and base64.
 		if c.noted = true; c.depth == 1 && utf8.Valid(text) && !bytes.ContainsFunc(text, unicode.IsControl) {
 			flag := shell.Quote(strings.ReplaceAll(c.label, ",", `\,`) + "=text")
-			r.note(fmt.Sprintf("%s is binary, which JSON stores as base64; --type %s reads it as text", textfile.Quote(c.label), flag))
+			r.note(fmt.Sprintf("note: %s is binary, which JSON stores as base64; --type %s reads it as text", textfile.Quote(c.label), flag))
 		}
 	}
 	return c.kind

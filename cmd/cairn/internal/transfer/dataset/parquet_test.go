@@ -59,7 +59,7 @@ func TestParquetValues(t *testing.T) {
 	kinds := []string{"null", "cell", "string", "binary", "bool", "number", "array", "object"}
 	describe := func(in io.Reader) string {
 		var b strings.Builder
-		err := Read("", in, Options{Note: func(text string) { fmt.Fprintln(&b, "note:", text) }}, func(r *Record) error {
+		err := Read("", in, Options{Note: func(text string) { fmt.Fprintln(&b, text) }}, func(r *Record) error {
 			fmt.Fprintln(&b, r.Position)
 			for _, f := range r.Fields {
 				fmt.Fprintf(&b, "  %s: %s %#q\n", f.Name, kinds[f.Kind], f.Text)
@@ -147,8 +147,8 @@ func TestPandasIndex(t *testing.T) {
 		`"id","start":5,"stop":-2,"step":-3`:     `"id":-1}`,
 		`"id","start":0,"stop":4,"step":1`:       "does not match",
 		`"id","start":0,"stop":2,"step":1`:       "does not match",
-		`"UTC","start":0,"stop":3,"step":1`:      "the same name",
-		`null,"start":7,"stop":10,"step":1`:      "unnamed pandas index from 7",
+		`"UTC","start":0,"stop":3,"step":1`:      `"__index_level_0__":2}`,
+		`null,"start":7,"stop":10,"step":1`:      `"__index_level_0__":9}`,
 		`null,"start":0,"stop":3,"step":1`:       `Z"]}`,
 	} {
 		file := editFooter(t, parquetFixture(t, "times"), func(f *parquetFooter) {
@@ -160,18 +160,53 @@ func TestPandasIndex(t *testing.T) {
 
 func TestPandasUnits(t *testing.T) {
 	for _, test := range []struct{ column, dtype, want string }{
-		{"i16", "period[M]", `warning: "i16" has the pandas type "period[M]"`},
-		{"i16", "timedelta64[s]", `warning: "i16" has the pandas type "timedelta64[s]"`},
-		{"i16", "duration[us][pyarrow]", `warning: "i16" has the pandas type "duration[us][pyarrow]"`},
-		{"i16", "int64", "row 1"},
-		{"interval", "timedelta64[s]", "row 1"},
+		{"i16", "period[M]", `"i16":"1959-05"`},
+		{"i16", "period[Q-DEC]", `"i16":"1938Q1"`},
+		{"i16", "period[Y-DEC]", `"i16":"1842"`},
+		{"i16", "period[W-SUN]", `"i16":"1967-07-10/1967-07-16"`},
+		{"i16", "period[D]", `"i16":"1969-08-26"`},
+		{"i16", "period[h]", `"i16":"1969-12-26T16:00"`},
+		{"i16", "period[Q-MAR]", `error: "i16" has the type "period[Q-MAR]"`},
+		{"i16", "timedelta64[s]", `"i16":"-PT128S"`},
+		{"i16", "duration[us][pyarrow]", `"i16":"-PT0.000128S"`},
+		{"i16", "int64", `"i16":-128`},
+		{"interval", "timedelta64[s]", `"interval":"P14M3DT1.5S"`},
 		{"absent", "period[M]", "row 1"},
 	} {
 		file := editFooter(t, parquetFixture(t, "duckdb"), func(f *parquetFooter) {
 			f.Metadata = []keyValue{{"pandas", fmt.Sprintf(`{"columns":[{"field_name":%q,"numpy_type":%q}]}`, test.column, test.dtype)}}
 		})
-		if got := describe("", sectionOf(file), Options{}, false); !strings.HasPrefix(got, test.want) {
-			t.Errorf("%+v: got %.200s", test, got)
+		wantText(t, describe("", sectionOf(file), Options{}, false), test.want)
+	}
+}
+
+// Arrow's JavaScript library has written this schema for the columns of times.parquet.
+func TestArrowUnits(t *testing.T) {
+	schema, err := os.ReadFile("testdata/parquet/arrow-schema")
+	if err != nil {
+		t.Fatal(err)
+	}
+	const want = "map[list:[duration[ms]] local:[period[M]] struct:[ duration[s]] utc:[duration[us]]]"
+	if got := fmt.Sprint(arrowTypes(string(schema))); got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+	read := func(schema string, o Options) string {
+		return describe("", sectionOf(editFooter(t, parquetFixture(t, "times"), func(f *parquetFooter) {
+			for i := range f.Schema {
+				if e := &f.Schema[i]; e.NumChildren.V == 0 {
+					e.LogicalType.Value, e.ConvertedType.Valid = nil, false
+				}
+			}
+			f.Metadata = []keyValue{{"ARROW:schema", schema}}
+		})), o, false)
+	}
+	wantText(t, read(string(schema), Options{}), `error: "struct" has the type "duration[s]"`) // it has other members in the file
+	got := read(string(schema), Options{}.ForSurvey())
+	wantText(t, got, `"utc":"PT1893456.0205S"`)
+	wantText(t, got, `"list":["PT1893456020.5S"]`)
+	for _, corrupt := range mutationsOf(string(schema)) {
+		if got := read(corrupt, Options{}.ForSurvey()); !strings.Contains(got, "row 3") {
+			wantText(t, got, "Arrow schema is invalid")
 		}
 	}
 }

@@ -24,8 +24,8 @@ const (
 	secondsPerDay    = 24 * 60 * 60
 )
 
-// formatter appends the text of a value that is in the PLAIN encoding. It appends nothing for a
-// number that JSON cannot represent.
+// formatter appends the text of a value that is in the PLAIN encoding. A number that JSON lacks
+// becomes NaN, Infinity or -Infinity.
 type formatter func(dst, value []byte) []byte
 
 // parquetType describes the values of a column.
@@ -35,7 +35,8 @@ type parquetType struct {
 	kind     Kind // Object stands for JSON of any kind
 	format   formatter
 	isTime   bool
-	sortable bool // a row has at most one value
+	timeUnit time.Duration // of a time of day or a timestamp
+	sortable bool          // a row has at most one value
 }
 
 func parquetTypeOf(e *format.SchemaElement, sortable bool) parquetType {
@@ -113,6 +114,7 @@ func (t *parquetType) annotate(e *format.SchemaElement) (valid bool) {
 // the point, so the fraction before it must have a fixed length.
 func (t *parquetType) setTime(formatterOf func(time.Duration, bool) formatter, unit time.Duration, isUTC bool) {
 	shortest := formatterOf(unit, isUTC)
+	t.timeUnit = unit
 	if t.kind, t.isTime, t.format = String, true, shortest; !isUTC || !t.sortable {
 		return
 	}
@@ -159,29 +161,32 @@ func appendUUID(dst, p []byte) []byte {
 }
 
 func appendFloat64(dst, p []byte) []byte {
-	return appendFinite(dst, math.Float64frombits(unsignedOf(p)), 64)
+	return appendFloat(dst, math.Float64frombits(unsignedOf(p)), 64)
 }
 
 func appendFloat32(dst, p []byte) []byte {
-	return appendFinite(dst, float64(math.Float32frombits(uint32(unsignedOf(p)))), 32)
+	return appendFloat(dst, float64(math.Float32frombits(uint32(unsignedOf(p)))), 32)
 }
 
 func appendFloat16(dst, p []byte) []byte {
 	bits := binary.LittleEndian.Uint16(p)
 	exponent, mantissa := int(bits>>10&0x1f), float64(bits&0x3ff)
-	if exponent == 0x1f {
-		return dst
+	switch {
+	case exponent == 0x1f && mantissa != 0:
+		return appendFloat(dst, math.NaN(), 32)
+	case exponent == 0x1f:
+		return appendFloat(dst, math.Inf(int(int16(bits))), 32)
 	}
 	if exponent > 0 {
 		mantissa += 0x400
 	}
-	return appendFinite(dst, math.Copysign(math.Ldexp(mantissa, max(exponent, 1)-25), float64(int16(bits))), 32)
+	return appendFloat(dst, math.Copysign(math.Ldexp(mantissa, max(exponent, 1)-25), float64(int16(bits))), 32)
 }
 
-// appendFinite appends the shortest form that identifies f among the floats of its size.
-func appendFinite(dst []byte, f float64, bitSize int) []byte {
-	if math.IsNaN(f) || math.IsInf(f, 0) {
-		return dst
+// appendFloat appends the shortest form that identifies f among the floats of its size.
+func appendFloat(dst []byte, f float64, bitSize int) []byte {
+	if name := nonFiniteName(f); name != "" {
+		return append(dst, name...)
 	}
 	if bitSize == 32 {
 		if math.Abs(f) >= 1e-5 && f != math.Trunc(f) {
@@ -191,6 +196,19 @@ func appendFinite(dst []byte, f float64, bitSize int) []byte {
 		f, _ = strconv.ParseFloat(string(strconv.AppendFloat(digits[:0], f, 'e', -1, 32)), 64)
 	}
 	return json.AppendFloat(dst, f)
+}
+
+// nonFiniteName returns the text that stands for a number that JSON lacks, or "".
+func nonFiniteName(f float64) string {
+	switch {
+	case math.IsNaN(f):
+		return "NaN"
+	case math.IsInf(f, 1):
+		return "Infinity"
+	case math.IsInf(f, -1):
+		return "-Infinity"
+	}
+	return ""
 }
 
 func decimalFormatter(scale int, isBytes bool) formatter {

@@ -1,6 +1,7 @@
 package dataset
 
 import (
+	"cmp"
 	"fmt"
 	"net/url"
 	"path/filepath"
@@ -8,6 +9,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/loss"
 	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/textfile"
 )
 
@@ -15,14 +17,14 @@ import (
 const hiveNull = "__HIVE_DEFAULT_PARTITION__"
 
 // partitionsOf returns the columns that the directories of a path define, such as year=2024.
-func partitionsOf(path string, o Options) (columns []Field) {
+func partitionsOf(path string, o Options) (columns []Field, err error) {
 	for dir := range strings.SplitSeq(filepath.ToSlash(filepath.Dir(path)), "/") {
 		name, value, ok := strings.Cut(dir, "=")
 		if !ok || name == "" {
 			continue
 		}
 		if !utf8.ValidString(dir) {
-			o.Note(fmt.Sprintf("warning: the directory %s adds no column, because its name is not UTF-8; rename it", textfile.Quote(dir)))
+			err = cmp.Or(err, o.Loss.Check(loss.Partial, "the directory %s adds no column, because its name is not UTF-8", textfile.Quote(dir)))
 			continue
 		}
 		f := Field{Name: unescapePath(name), Kind: Cell, Text: unescapePath(value)}
@@ -34,7 +36,7 @@ func partitionsOf(path string, o Options) (columns []Field) {
 		}
 		columns = append(slices.DeleteFunc(columns, func(outer Field) bool { return outer.Name == f.Name }), f)
 	}
-	return columns
+	return columns, err
 }
 
 // unescapePath returns a name unchanged if its writer cannot have escaped it, such as "100%".
@@ -47,8 +49,7 @@ func unescapePath(name string) string {
 
 // withPartitions adds the partition columns of a path to the records that lack them. Names are
 // compared as in a key, so that a directory cannot change the column that a key refers to.
-func withPartitions(path string, o Options, fn func(*Record) error) func(*Record) error {
-	columns, notes := partitionsOf(path, o), newNotes(o.Note)
+func withPartitions(columns []Field, notes *notes, fn func(*Record) error) func(*Record) error {
 	if len(columns) == 0 {
 		return fn
 	}
@@ -65,7 +66,7 @@ func withPartitions(path string, o Options, fn func(*Record) error) func(*Record
 		}
 		r.partitions += len(r.Fields) - own // the member of an archive can already have some
 		err := fn(r)
-		r.Fields, r.partitions = r.Fields[:own], 0 // a table compares the next row with this one
+		r.Fields, r.partitions = r.Fields[:own], 0 // the reader reuses the record
 		return err
 	}
 }

@@ -57,6 +57,12 @@ type Record struct {
 	nestedTimes []string   // the paths of the members for which Lookup sets Time
 }
 
+// PrefersDecimalPoint reports whether the format of the record's file is evidence against a decimal
+// comma: it is JSON, or commas separate its cells.
+func (r *Record) PrefersDecimalPoint() bool {
+	return !r.Table || r.csv != nil && r.csv.rows.Separator == ','
+}
+
 func appendObject(dst []byte, fields []Field) []byte {
 	dst = append(dst, '{')
 	for i, f := range fields {

@@ -17,32 +17,20 @@ type table struct {
 	header []string // as written; empty for a column without a name
 	names  []string // distinct, and not empty
 	named  int      // the number of columns up to the last one with a name
-	plain  bool     // the format has no totals or footnotes
-
-	totalLabel string // of the last row that may have had totals
-	sampled    int    // the rows from which shapes is taken
-	shapes     []columnShape
 }
 
-// each calls fn for the records that read returns before io.EOF.
-func (t *table) each(read, fn func(*Record) error) error {
-	// Only the last row can have the totals, so the reader stays one row ahead.
-	previous, current, next := new(Record), new(Record), new(Record)
-	err := read(current)
-	for ; err == nil; previous, current, next = current, next, previous {
-		if err = read(next); err == nil {
-			t.classify(previous, current, next)
-		} else {
-			t.classify(previous, current, nil)
+// eachRecord calls fn for the records that read returns before io.EOF.
+func eachRecord(read, fn func(*Record) error) error {
+	for r := new(Record); ; {
+		if err := read(r); errors.Is(err, io.EOF) {
+			return nil
+		} else if err != nil {
+			return err
 		}
-		if err := fn(current); err != nil {
+		if err := fn(r); err != nil {
 			return err
 		}
 	}
-	if errors.Is(err, io.EOF) {
-		return nil
-	}
-	return err
 }
 
 func (t *table) setHeader(cells []string) {
@@ -111,8 +99,8 @@ func (t *table) checkOrder(cells []string) error {
 	return nil
 }
 
-func (t *table) checkUnnamed(cells []string, at Position) {
+func (t *table) noteUnnamed(cells []string, at Position) {
 	if t.named > 0 && len(cells) > t.named && textfile.HasText(cells[t.named:]) && t.first("unnamed") {
-		t.addf("warning: %s has text after the last named column; check that its cells are not shifted", at)
+		t.addf("note: %s has text after the last named column, so such columns are named by their position", at)
 	}
 }

@@ -1,10 +1,12 @@
 package dataset
 
 import (
+	"bufio"
 	"cmp"
 	"encoding/xml"
 	"errors"
 	"fmt"
+	"io"
 	"path"
 	"slices"
 	"strconv"
@@ -58,6 +60,14 @@ func readWorkbook(a *archive, o Options, fn func(*Record) error) error {
 }
 
 func (w *workbook) open(part string, limit int64) (*xmlStream, error) {
+	in, err := w.openText(part, limit)
+	if err != nil {
+		return nil, err
+	}
+	return newXMLStream(in), nil
+}
+
+func (w *workbook) openText(part string, limit int64) (*bufio.Reader, error) {
 	f := w.archive.find(part)
 	if f == nil {
 		return nil, corruptWorkbook("%s is missing", textfile.Quote(part))
@@ -66,7 +76,8 @@ func (w *workbook) open(part string, limit int64) (*xmlStream, error) {
 	if err != nil {
 		return nil, err
 	}
-	return newXMLStream(in), nil
+	text, _ := textfile.Decode(bufio.NewReader(in), "")
+	return text, nil
 }
 
 // relationships are the references from one part to others.
@@ -105,8 +116,8 @@ func (w *workbook) load() error {
 		return err
 	}
 	main := root.byType["officeDocument"]
-	if !strings.HasPrefix(strings.ToLower(main), "xl/") || Ext(main) != ".xml" {
-		return errors.New("the file is a binary workbook or another Office document: save it as .xlsx or CSV")
+	if err := w.checkType(main); err != nil {
+		return err
 	}
 	parts, err := w.relationshipsOf(main)
 	if err != nil {
@@ -121,7 +132,7 @@ func (w *workbook) load() error {
 		}
 	}
 	// Some writers refer to the shared strings even if there are none.
-	part := cmp.Or(parts.byType["sharedStrings"], "xl/sharedStrings.xml")
+	part := cmp.Or(parts.byType["sharedStrings"], path.Join(path.Dir(main), "sharedStrings.xml"))
 	if w.archive.find(part) == nil {
 		return nil
 	}
@@ -130,6 +141,26 @@ func (w *workbook) load() error {
 		return err
 	}
 	return w.strings.load(in)
+}
+
+// checkType fails unless the main part of the package is a workbook in XML.
+func (w *workbook) checkType(main string) error {
+	other := errors.New("the file is a binary workbook or another Office document: save it as .xlsx or CSV")
+	if main == "" || Ext(main) == ".bin" {
+		return other
+	}
+	in, err := w.open(main, maxSheetSize)
+	if err != nil {
+		return err
+	}
+	root, err := in.find()
+	if err != nil && !errors.Is(err, io.EOF) {
+		return err
+	}
+	if root.Name.Local != "workbook" {
+		return other
+	}
+	return nil
 }
 
 // loadSheets reads the list of sheets and their settings. It consumes worksheets, so that the list

@@ -30,9 +30,9 @@ type sheetRows struct {
 	texts       []string // of cells
 }
 
-func (w *workbook) rowsOf(s sheet, note func(string)) (*sheetRows, error) {
+func (w *workbook) rowsOf(s sheet, o Options) (*sheetRows, error) {
 	in, err := w.open(s.part, maxSheetSize)
-	return &sheetRows{notes: newNotes(note), book: w, xml: in}, err
+	return &sheetRows{notes: newNotes(o), book: w, xml: in}, err
 }
 
 func (r *sheetRows) position() Position { return Position{"row", max(r.row, 1)} }
@@ -41,11 +41,8 @@ func (r *sheetRows) position() Position { return Position{"row", max(r.row, 1)} 
 func (r *sheetRows) next() error {
 	for r.texts = r.texts[:0]; !textfile.HasText(r.texts); {
 		e, err := r.xml.find()
-		switch e.Name.Local {
-		case "row":
+		if e.Name.Local == "row" {
 			err = r.readRow(e)
-		case "mergeCell":
-			r.checkMerged(attribute(e, "ref"))
 		}
 		if errors.Is(err, io.EOF) {
 			return err
@@ -54,13 +51,6 @@ func (r *sheetRows) next() error {
 		}
 	}
 	return nil
-}
-
-func (r *sheetRows) checkMerged(cells string) {
-	first, _, _ := strings.Cut(cells, ":")
-	if _, row := parseCellName(first); row > r.header && r.first("merged") {
-		r.addf("warning: the sheet has merged cells, such as %s; only the first cell of each range has the value", textfile.Quote(cells))
-	}
 }
 
 func (r *sheetRows) readRow(row xml.StartElement) error {
@@ -114,19 +104,20 @@ func parseCellName(name string) (column, row int) {
 	return column, row
 }
 
-// warn reports the first cell for which a remark applies.
-func (r *sheetRows) warn(remark string) {
-	if r.first(remark) {
-		name := strconv.Itoa(r.row)
-		for n := r.column; n > 0; n = (n - 1) / 26 {
-			name = string(rune('A'+(n-1)%26)) + name
-		}
-		r.addf("warning: cell %s %s", name, remark)
+// loseCell fails unless the user has accepted that the current cell cannot be read exactly.
+func (r *sheetRows) loseCell(cause string) error {
+	if r.row < r.header { // a title
+		return nil
 	}
+	name := strconv.Itoa(r.row)
+	for n := r.column; n > 0; n = (n - 1) / 26 {
+		name = string(rune('A'+(n-1)%26)) + name
+	}
+	return r.lose(cause, "cell %s %s", name, cause)
 }
 
 func (r *sheetRows) readCell(cell xml.StartElement) (f Field, err error) {
-	const recalculate = "open and save the workbook in a spreadsheet program"
+	const recalculate = " (open and save the workbook in a spreadsheet program)"
 	text, isFormula, hasResult := "", false, false
 	for e := range r.xml.children {
 		switch e.Name.Local {
@@ -142,7 +133,7 @@ func (r *sheetRows) readCell(cell xml.StartElement) (f Field, err error) {
 	case hasResult && (kind == "str" || kind == "inlineStr"):
 		f = Field{Kind: String, Text: text}
 	case value == "" && isFormula:
-		r.warn("has a formula without a saved result, and such cells are read as null: " + recalculate)
+		err = r.loseCell("has a formula without a saved result, which is read as null" + recalculate)
 	case value == "":
 	case kind == "s":
 		f.Kind = String
@@ -151,25 +142,25 @@ func (r *sheetRows) readCell(cell xml.StartElement) (f Field, err error) {
 		f = Field{Kind: Bool, Text: strconv.FormatBool(isTrue(value))}
 	case kind == "d":
 		f = Field{Kind: String, Time: true, Text: value}
-	case kind == "e":
-		r.warn("has an error such as #N/A or #DIV/0!, and such cells are read as null")
+	case kind == "e": // such as #N/A, which a CSV file would have as text too
+		f = Field{Kind: String, Text: value}
+	case isFormula && value == "0" && r.book.uncalculated:
+		f, err = r.readNumber(cell, value)
+		err = cmp.Or(err, r.loseCell("has a formula whose saved result 0 may be a placeholder"+recalculate))
 	default:
-		if isFormula && value == "0" && r.book.uncalculated {
-			r.warn("has a formula whose saved result 0 may be a placeholder: " + recalculate)
-		}
-		if f, err = r.book.number(value, r.formatOf(cell)); err == nil && f.Kind == Null {
-			r.warn("has NaN or an infinite number, and such cells are read as null")
-		}
+		return r.readNumber(cell, value)
 	}
 	return f, err
 }
 
-func (r *sheetRows) formatOf(cell xml.StartElement) (format numberFormat) {
+func (r *sheetRows) readNumber(cell xml.StartElement, value string) (Field, error) {
+	var format numberFormat
 	if style, _ := strconv.Atoi(cmp.Or(attribute(cell, "s"), "0")); style >= 0 && style < len(r.book.formats) {
 		format = r.book.formats[style]
 	}
-	if format == paddedFormat {
-		r.warn("has a format that adds leading zeros, and such numbers are read without them")
+	f, problem, err := r.book.number(value, format)
+	if problem != "" {
+		err = r.loseCell(problem)
 	}
-	return format
+	return f, err
 }

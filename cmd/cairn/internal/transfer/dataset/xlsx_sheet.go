@@ -14,19 +14,26 @@ import (
 // sheetReader converts the rows of a sheet to records.
 type sheetReader struct {
 	table
-	rows *sheetRows
-	null string
+	rows   *sheetRows
+	null   string
+	merged *mergedCells
 }
 
 func (w *workbook) readSheet(s sheet, o Options, fn func(*Record) error) error {
-	rows, err := w.rowsOf(s, o.Note)
+	rows, err := w.rowsOf(s, o)
 	if err != nil {
 		return err
 	}
-	if rows.header, err = w.findHeader(s, o); err != nil {
+	header, err := w.findHeader(s, o)
+	if err != nil {
 		return err
 	}
-	t := &sheetReader{notes: rows.notes, rows: rows, null: o.Null}
+	rows.header = header
+	merged, err := w.mergedCells(s, header)
+	if err != nil {
+		return err
+	}
+	t := &sheetReader{notes: rows.notes, rows: rows, null: o.Null, merged: merged}
 	for rows.row < rows.header {
 		if err := rows.next(); err != nil {
 			return err
@@ -36,7 +43,7 @@ func (w *workbook) readSheet(s sheet, o Options, fn func(*Record) error) error {
 		}
 	}
 	t.setHeader(rows.texts)
-	return t.each(t.read, fn)
+	return eachRecord(t.read, fn)
 }
 
 func joinCells(cells []string) string { return strings.Trim(strings.Join(cells, ","), ",") }
@@ -61,7 +68,7 @@ func (w *workbook) findHeader(s sheet, o Options) (int, error) {
 
 // sample returns up to limit rows from a row on, as a rectangle around their values.
 func (w *workbook) sample(s sheet, from, limit int) (rows []sampleRow, err error) {
-	in, err := w.rowsOf(s, func(string) {})
+	in, err := w.rowsOf(s, Options{}.ForSurvey())
 	left, right := math.MaxInt, 0
 	for size := 0; err == nil && len(rows) < limit && size < bufferSize; {
 		previous := in.row
@@ -93,8 +100,8 @@ func (t *sheetReader) read(r *Record) error {
 	if err := t.checkOrder(t.rows.texts); err != nil {
 		return fmt.Errorf("%s: %w", r.Position, err)
 	}
-	t.checkUnnamed(t.rows.texts, r.Position)
-	cells := t.rows.cells
+	t.noteUnnamed(t.rows.texts, r.Position)
+	cells := t.merged.fill(t.rows.cells, t.rows.row, t.header)
 	if len(cells) > len(t.names) {
 		t.names = t.columnNames(2 * len(cells))
 	}

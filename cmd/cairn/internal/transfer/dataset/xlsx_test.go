@@ -115,20 +115,49 @@ func TestSharedStringsSpill(t *testing.T) {
 }
 
 func TestNumberFormats(t *testing.T) {
-	for want, codes := range map[numberFormat][]string{
-		plainFormat:     {"General", "Standard", "@", "0.00E+00", `0 "days"`, `[Red]#,##0.00\ \m`, "0.00 USD", "[$USD] General", ";;;", "General;d", "[<9]0;d"},
-		paddedFormat:    {"00000", `000\-00`},
-		dateFormat:      {"YYYY-MM-DD", "[$-F800]dddd, mmmm dd", "mmm", `d "hs";@`, `[=0]"";d/m/yy`, "[<1]-;yyyy", `[$-411]ggge"年"`, "(aaa)"},
+	for want, codes := range map[formatKind][]string{
+		plainFormat:  {"General", "Standard", "@", "0.00E+00", `0 "days"`, `[Red]#,##0.00\ \m`, "0.00 USD", "[$USD] General", ";;;", "General;d", "[>9]0;d", "0 mm", "00.00", "Allmänt"},
+		paddedFormat: {"00000", `000\-00`},
+		dateFormat: {"YYYY-MM-DD", "[$-F800]dddd, mmmm dd", "mmm", `d "hs";@`, `[=0]"";d/m/yy`, "[<1]-;yyyy", `[$-411]ggge"年"`, "(aaa)",
+			"[<9]0;d", "dd/mm/20yy", "JJJJ", "ДД.ММ.ГГГГ", "[$-F800]"},
 		clockFormat:     {"h:mm AM/PM", "mm:ss.000", "[=0];h:mm"},
 		timestampFormat: {`yyyy-mm-dd\Thh:mm:ss.000`},
 		durationFormat:  {"[hh]:mm"},
 	} {
 		for _, code := range codes {
-			if got := parseNumberFormat(code); got != want {
+			if got := parseNumberFormat(code).sectionFor(45351).kind; got != want {
 				t.Errorf("%s: got %d, want %d", code, got, want)
 			}
 		}
 	}
+}
+
+func TestLeadingZeros(t *testing.T) {
+	for _, test := range []struct{ code, value, want string }{
+		{"00000", "501", "00501"},
+		{"00000;@", "1234567", "1234567"},
+		{`000\-00\-0000`, "1234567", "001-23-4567"},
+		{`"INV-"0000`, "7", "INV-0007"},
+		{`0#" "##" "##`, "12345", "01 23 45"},
+		{`[<=99999]00000;00000-0000`, "501", "00501"},
+		{`[<=99999]00000;00000-0000`, "5011234", "00501-1234"},
+		{"00000", "1.5", "1.5"},
+		{"#,##0", "1234", "1234"},
+	} {
+		if f, _, err := new(workbook).number(test.value, parseNumberFormat(test.code)); f.Text != test.want || err != nil {
+			t.Errorf("%+v: got %q, %v", test, f.Text, err)
+		}
+	}
+}
+
+func TestWorkbookInAnyDirectory(t *testing.T) {
+	parts := map[string]string{}
+	for name, content := range workbookParts(false, "id\n"+`<c t="s"><v>0</v></c>`) {
+		parts[strings.Replace(name, "xl/", "book/", 1)] = strings.ReplaceAll(content, "xl/", "book/")
+	}
+	wantText(t, describe("", sectionOf([]byte(zipOf(t, parts))), Options{}, false), `{"id":"a b"}`)
+	parts["book/workbook.xml"] = "<document/>"
+	wantText(t, describe("", sectionOf([]byte(zipOf(t, parts))), Options{}, false), "another Office document")
 }
 
 // LibreOffice 7.4 has calculated and saved this workbook.
@@ -139,7 +168,7 @@ func TestLibreOfficeWorkbook(t *testing.T) {
 	}
 	got := describe("", sectionOf(file), Options{}, false)
 	wantText(t, got, `{"id":1,"text":" a\nb_x0041_ ","zip":"00501","day":"2030-01-31","at":"2030-01-31T23:59:59","clock":"12:30:00",`+
-		`"span":"36:00:00","ok":true,"sum":19.9,"joined":"00501x","error":null,"empty":null}`)
+		`"span":"36:00:00","ok":true,"sum":19.9,"joined":"00501x","error":"#DIV/0!","empty":null}`)
 	wantText(t, got, `{"id":2,"text":"中😀<&","zip":"7","day":"1850-03-01","at":"1850-03-01T06:00:00","clock":"00:00:00",`)
 }
 

@@ -1,7 +1,6 @@
 package dataset
 
 import (
-	"bufio"
 	"encoding/xml"
 	"errors"
 	"fmt"
@@ -33,8 +32,7 @@ type xmlStream struct {
 	buf     []byte
 }
 
-func newXMLStream(in io.Reader) *xmlStream {
-	text, _ := textfile.DecodeUnicode(bufio.NewReader(in))
+func newXMLStream(text io.Reader) *xmlStream {
 	x := &xmlStream{in: io.LimitedReader{R: text}}
 	x.decoder = xml.NewDecoder(&x.in)
 	// A part must be in UTF-8 or UTF-16, whichever it declares. The decoder rejects invalid UTF-8.

@@ -44,7 +44,7 @@ func TestZip(t *testing.T) {
 	}
 	for _, test := range []struct{ file, member, want string }{
 		{one, "", `{"id":"777","y":"1"}`},
-		{zipOf(t, files{"y=\x81/a.csv": "id\n3\n"}), "", `warning: the directory "y=\x81" adds no column`},
+		{zipOf(t, files{"y=\x81/a.csv": "id\n3\n"}), "", `error: the directory "y=\x81" adds no column`},
 		{two, "", `2 files ("a.csv", "b.json"): select one with --member`},
 		{two, "b.json", `{"id":2}`},
 		{zipOf(t, files{"M\x81ller.csv": "id\n3\n", "b": ""}), "", `"Müller.csv"`},

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/loss"
 	"github.com/cairndb/cairn/cmd/cairn/internal/cli/timespec"
 	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/dataset"
 	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/mapping"
@@ -23,6 +24,8 @@ type DatasetOptions struct {
 	TTL     time.Duration // 0 for none
 	// Replace allows keys that contain a record's number to overwrite existing ones.
 	Replace bool
+	// Partial accepts that records are left out, and that values cannot be read exactly.
+	Partial bool
 }
 
 // Dataset loads the records of ordinary files, such as CSV, as keys. Add the files, call
@@ -53,6 +56,7 @@ func NewDataset(ctx context.Context, o DatasetOptions, left *LeftOut) (*Dataset,
 		return nil, err
 	}
 	o.Format.Expected, left.Export = mapper.KeyFields(), true
+	o.Format.Loss = loss.NewPolicy(func(line string) { left.addRemark(line, false) }, map[loss.Option]bool{loss.Partial: o.Partial})
 	return &Dataset{ctx: ctx, left: left, options: o, mapper: mapper}, nil
 }
 
@@ -77,12 +81,14 @@ func (d *Dataset) Index() []string { return d.mapper.Index() }
 var errSampled = errors.New("enough records were examined")
 
 // Examine checks the input and determines the types of its columns, before anything is written. A
-// pipe must be saved for the second pass, so it is read only as far as the checks require.
+// pipe must be saved for the second pass, so with Partial, it is read only as far as the types need.
 func (d *Dataset) Examine(show func(records int64)) error {
 	const sampleBytes = spoolMemory / 2
 	records, complete := int64(0), true
 	var firstRejected error
-	for _, f := range d.files {
+	omitted := newOmissions(d)
+	defer omitted.close()
+	for index, f := range d.files {
 		copied := &countingWriter{to: f.saved}
 		reject := func(r *dataset.Record, cause error) error {
 			if firstRejected == nil {
@@ -99,14 +105,15 @@ func (d *Dataset) Examine(show func(records int64)) error {
 			if err := d.mapper.Examine(r); err != nil {
 				return d.mappingFailed(r, err, reject)
 			}
-			if refused = d.guard.check(d.mapper.ExaminedKey()); refused != nil {
+			if refused = cmp.Or(d.guard.check(d.mapper.ExaminedKey()), omitted.add(r, d.positionOf(index, r))); refused != nil {
 				return refused
 			}
 			if records++; records%4096 == 0 {
 				show(records)
 			}
 			sampled := records >= mapping.SampleRecords || copied.n > sampleBytes && r.NotData == ""
-			if f.pipe != nil && sampled && !d.mapper.NeedsAll() && d.guard == nil {
+			needsAll := d.mapper.NeedsAll() || d.guard != nil || omitted != nil
+			if f.pipe != nil && sampled && !needsAll {
 				complete = false
 				return errSampled
 			}
@@ -136,7 +143,10 @@ func (d *Dataset) Examine(show func(records int64)) error {
 		d.size = records
 	}
 	defer d.addNotes()
-	return d.mapper.Prepare()
+	if err := d.mapper.Prepare(); err != nil {
+		return err
+	}
+	return cmp.Or(omitted.check(), d.mapper.CheckValues(d.options.Format.Loss))
 }
 
 func (d *Dataset) addNotes() {
@@ -176,6 +186,11 @@ func (d *Dataset) mappingFailed(r *dataset.Record, err error, reject rejectFunc)
 // A position in a dataset is the index of a file, shifted by fileShift, plus a line or row number.
 const fileShift = 40
 
+func (d *Dataset) positionOf(file int, r *dataset.Record) uint64 {
+	d.files[file].unit = r.Unit
+	return uint64(file)<<fileShift | uint64(r.Number)
+}
+
 func (d *Dataset) describe(position uint64) string {
 	f := d.files[position>>fileShift]
 	return d.inFile(f, dataset.Position{Unit: f.unit, Number: int(position & (1<<fileShift - 1))}.String())
@@ -200,7 +215,9 @@ func (d *Dataset) Records(yield func([]string) error) error {
 	if err != nil {
 		return err
 	}
-	return cmp.Or(d.reportRepeats(repeats), d.collectIndexFailures())
+	repeated, err := d.countRepeats(repeats, d.left, d.counter.repeated)
+	d.left.Keys -= repeated
+	return cmp.Or(err, d.collectIndexFailures())
 }
 
 // storeFile makes the second pass over one file.
@@ -219,7 +236,7 @@ func (d *Dataset) storeFile(index int, repeats *mapping.Repeats, yield func([]st
 		return reject(r, cause)
 	}
 	err := d.read(f, f.pipe, unreadable, func(r *dataset.Record) error {
-		f.unit, position = r.Unit, uint64(index)<<fileShift|uint64(r.Number)
+		position = d.positionOf(index, r)
 		switch write, skipped, err := d.mapper.Map(r); {
 		case err != nil:
 			return d.mappingFailed(r, err, reject)
@@ -231,7 +248,9 @@ func (d *Dataset) storeFile(index int, repeats *mapping.Repeats, yield func([]st
 			for _, c := range d.indexes {
 				c.check(&d.stored, d.left.position)
 			}
-			failed = cmp.Or(d.store(write, yield), repeats.Add(write[1], position))
+			if failed = d.store(write, yield); failed == nil && d.options.Partial { // Examine has refused repeats otherwise
+				failed = repeats.Add(write[1], position)
+			}
 		}
 		return failed
 	})
@@ -274,8 +293,8 @@ func (d *Dataset) store(write []string, yield func([]string) error) error {
 	})
 }
 
-// reportRepeats counts the records that a later one has replaced, and names the earliest cases.
-func (d *Dataset) reportRepeats(repeats *mapping.Repeats) error {
+// countRepeats adds the records that a later one replaces to left, and names the earliest cases.
+func (d *Dataset) countRepeats(repeats *mapping.Repeats, left *LeftOut, each func(key string)) (int64, error) {
 	type repeat struct {
 		key          string
 		first, again uint64
@@ -284,7 +303,7 @@ func (d *Dataset) reportRepeats(repeats *mapping.Repeats) error {
 	count := int64(0)
 	err := repeats.Each(d.ctx, func(key string, first, again uint64) {
 		count++
-		d.counter.repeated(key)
+		each(key)
 		earliest = append(earliest, repeat{key, first, again})
 		slices.SortFunc(earliest, func(a, b repeat) int { return cmp.Compare(a.again, b.again) })
 		earliest = earliest[:min(len(earliest), maxSamples)]
@@ -295,10 +314,9 @@ func (d *Dataset) reportRepeats(repeats *mapping.Repeats) error {
 			r := earliest[i]
 			sample = fmt.Sprintf("%s in %s and %s", quoted(r.key), d.describe(r.first), d.describe(r.again))
 		}
-		d.left.skip("records with a repeated key, which a later record replaced", sample)
+		left.skip("records with a repeated key, which a later record replaces", sample)
 	}
-	d.left.Keys -= count
-	return err
+	return count, err
 }
 
 // Input returns the examined dataset, with its index, for a load without a server.

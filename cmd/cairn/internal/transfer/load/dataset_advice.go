@@ -45,7 +45,7 @@ func Advise(name string, in io.Reader, format dataset.Options) error {
 // AdvisePaths is like Advise for the table that consists of some files and directories.
 func AdvisePaths(ctx context.Context, paths []string, format dataset.Options) error {
 	list := fileList{ctx: ctx, left: new(LeftOut)}
-	if err := list.AddPaths(paths); err != nil {
+	if err := list.addPaths(paths, format.ForSurvey().Loss); err != nil {
 		return err
 	}
 	if paths[0] == "-" {
@@ -66,7 +66,7 @@ func TableName(file string, format dataset.Options) string {
 }
 
 func (l *fileList) advise(name string, format dataset.Options) error {
-	sampled := false
+	format, sampled := format.ForSurvey(), false
 	advice, err := mapping.AdviseFrom(TableName(name, format), format, func(fn func(*dataset.Record) error) (err error) {
 		for i := 0; i < len(l.files) && err == nil; i++ {
 			err = l.readFile(l.files[i], l.files[i].pipe, format, fn)

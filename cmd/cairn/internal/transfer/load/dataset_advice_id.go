@@ -29,7 +29,7 @@ func (e *NoKeyError) VerifyID(ctx context.Context, paths []string, format datase
 	}
 	format.Records = cmp.Or(format.Records, e.Advice.Records)
 	format.Reject = func(*dataset.Record, error) error { return nil } // the load reports them
-	switch err := verifyID(ctx, paths, format, column); {
+	switch err := verifyID(ctx, paths, format.ForSurvey(), column); {
 	case errors.Is(err, errNotAnID):
 		e.Advice.Key = prefix + "#{#}"
 	case err != nil:
@@ -64,7 +64,7 @@ func verifyID(ctx context.Context, paths []string, format dataset.Options, colum
 		}
 	}
 	list := fileList{ctx: ctx, left: new(LeftOut)}
-	err := list.AddPaths(paths)
+	err := list.addPaths(paths, format.Loss)
 	for i := 0; i < len(list.files) && err == nil; i++ {
 		err = list.readFile(list.files[i], list.files[i].pipe, format, add)
 	}

@@ -6,8 +6,8 @@ import (
 	"io"
 	"io/fs"
 	"os"
-	"strings"
 
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/loss"
 	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/dataset"
 )
 
@@ -50,13 +50,15 @@ func (l *fileList) Add(name string, in io.Reader) {
 }
 
 // AddPaths appends files, the data files of directories, and standard input for "-".
-func (l *fileList) AddPaths(paths []string) error {
+func (d *Dataset) AddPaths(paths []string) error { return d.addPaths(paths, d.options.Format.Loss) }
+
+func (l *fileList) addPaths(paths []string, policy *loss.Policy) error {
 	for _, path := range paths {
 		if path == "-" {
 			l.Add(StandardInputName, os.Stdin)
 			continue
 		}
-		names, err := dataset.Files(path, func(text string) { l.note(text, text) })
+		names, err := dataset.Files(path, policy, func(text string) { l.note(text, text) })
 		for i := 0; i < len(names) && err == nil; i++ {
 			err = l.addPath(names[i])
 		}
@@ -122,10 +124,9 @@ func (l *fileList) readFile(f *datasetFile, in io.Reader, format dataset.Options
 		}
 		in = io.NewSectionReader(file, 0, f.path.Size())
 	}
-	notes := map[bool]int{} // warnings are counted separately, so that notes cannot hide them
+	notes := 0
 	format.Note = func(text string) {
-		warning := strings.HasPrefix(text, "warning:")
-		if notes[warning]++; notes[warning] <= maxNotes {
+		if notes++; notes <= maxNotes {
 			l.note(text, l.inFile(f, text))
 		}
 	}

@@ -27,7 +27,9 @@ func TestKeyCountsOnRedis(t *testing.T) {
 	testnode.Parallel(t)
 	target := startRedis(t)
 	run(t, target, "SET 1 old")
-	d, _ := NewDataset(t.Context(), withKey("#{id}", ""), new(LeftOut))
+	o := withKey("#{id}", "")
+	o.Partial = true
+	d, _ := NewDataset(t.Context(), o, new(LeftOut))
 	defer d.Close()
 	d.Add("f", strings.NewReader("id\n1\n2\n2\n2\n"))
 	l, err := New(t.Context(), wire.Endpoint{Addr: target.Addr()})

@@ -18,12 +18,14 @@ import (
 	"github.com/cockroachdb/datadriven"
 	"github.com/klauspost/compress/gzip"
 	"github.com/klauspost/compress/zstd"
+	"golang.org/x/text/encoding"
 	"golang.org/x/text/encoding/charmap"
 	utf16 "golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/encoding/unicode/utf32"
 	"pgregory.net/rapid"
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/cli/human"
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/loss"
 	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/dataset"
 	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/mapping"
 	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/textfile"
@@ -76,6 +78,7 @@ func TestDataset(t *testing.T) {
 		d.MaybeScanArgs(t, "header", &o.Format.Header)
 		d.MaybeScanArgs(t, "records", &o.Format.Records)
 		d.MaybeScanArgs(t, "quote", (*string)(&o.Format.Quoting))
+		o.Partial = d.HasArg("partial")
 		commands, report, err := mapFile(o, content)
 		var lines []string
 		for _, args := range commands {
@@ -120,9 +123,7 @@ func TestTableAsPeopleSaveIt(t *testing.T) {
 		"Exported,2030-01-31,\nBy,Ada,\n,,\n" + clean, "Item,,\n" + clean, "# a comment, with a comma\n" + clean,
 		"Exported,2030-01-31,\n" + clean, "Report,Sales,\n" + clean, strings.Repeat("# c\n", 40) + clean,
 		"\uFEFF" + replace("\n2", "\n\uFEFFid,name,price\n2"),
-		must(charmap.Windows1252.NewEncoder().String(clean)),
 		must(utf16.UTF16(utf16.LittleEndian, utf16.UseBOM).NewEncoder().String(clean)),
-		must(utf16.UTF16(utf16.BigEndian, utf16.IgnoreBOM).NewEncoder().String(clean)),
 		must(utf32.UTF32(utf32.BigEndian, utf32.UseBOM).NewEncoder().String(clean)),
 		compress("gzip", clean[:20]) + compress("gzip", clean[20:]), compress("zstd", clean),
 	}
@@ -134,12 +135,55 @@ func TestTableAsPeopleSaveIt(t *testing.T) {
 			}
 		}
 	}
-	o, cyrillic := withKey("#{id}", ""), must(charmap.Windows1251.NewEncoder().String("id\nМосква\n"))
-	_, _, err := mapFile(o, cyrillic)
-	wantError(t, err, "--encoding")
-	o.Format.Encoding = "cp1251"
-	if got, _, err := mapFile(o, cyrillic); err != nil || got[0][1] != "Москва" {
-		t.Errorf("got %q, %v", got, err)
+}
+
+func TestEncodingIsNeverGuessed(t *testing.T) {
+	for name, e := range map[textfile.Encoding]encoding.Encoding{
+		"windows-1250": charmap.Windows1250,
+		"utf-16le":     utf16.UTF16(utf16.LittleEndian, utf16.IgnoreBOM),
+		"utf-16be":     utf16.UTF16(utf16.BigEndian, utf16.IgnoreBOM),
+	} {
+		for _, text := range []string{"key,value\na,1\nb,Wrocław\n", `{"key":"a","value":"1"}` + "\n" + `{"key":"b","value":"Wrocław"}`} {
+			content, _ := e.NewEncoder().String(text)
+			o := withKey("#{key}", "")
+			got, _, err := mapFile(o, content)
+			if wantError(t, err, "--encoding"); len(got) > 0 || !strings.HasPrefix(err.Error(), "f, line ") {
+				t.Errorf("%s: got %q, %v", name, got, err)
+			}
+			o.Format.Encoding = name
+			if got, _, err = mapFile(o, content); err != nil || !strings.Contains(fmt.Sprint(got), "Wrocław") {
+				t.Errorf("%s: got %q, %v", name, got, err)
+			}
+		}
+	}
+	o := withKey("#{id}", "")
+	o.Format.Encoding = "shift_jis"
+	_, _, err := mapFile(o, "id\na\x81\n")
+	wantError(t, err, "could not be decoded")
+}
+
+// The loss follows the records from which the types are derived, and the input is a pipe.
+func TestLossIsRefusedBeforeTheFirstWrite(t *testing.T) {
+	table, documents := "id,a,b\n", ""
+	for i := range 2 * mapping.SampleRecords {
+		table, documents = table+fmt.Sprintf("%d,x,y\n", i), documents+fmt.Sprintf(`{"id":%d}`+"\n", i)
+	}
+	for content, want := range map[string]string{
+		table + ",x,y\n":    "empty key: 1, starting with line 2002",
+		table + "0,x,z\n":   `"0" in line 2 and line 2002`,
+		table + "-1,x\n":    "line 2002: a row has only 2 of 3 cells",
+		table + "The end\n": "lines without a separator",
+		documents + `{"id":-1,"a":[0.1234567890123456789012]}`: "--type a=text",
+	} {
+		o := withKey("#{id}", "")
+		got, _, err := mapFile(o, content)
+		if wantError(t, err, want); len(got) > 0 || !errors.As(err, new(*loss.Error)) {
+			t.Errorf("%s: got %d writes, %v", want, len(got), err)
+		}
+		o.Partial = true
+		if got, _, err = mapFile(o, content); err != nil || len(got) < 2*mapping.SampleRecords {
+			t.Errorf("%s, accepted: got %d writes, %v", want, len(got), err)
+		}
 	}
 }
 
@@ -190,12 +234,15 @@ func TestRecordLimits(t *testing.T) {
 	}
 }
 
-// A pipe is examined in part for hashes, and completely if a late value can change a column's type.
+// With Partial, a pipe is examined in part for hashes, and completely if a late value can change
+// a column's type.
 func TestLateValueInPipe(t *testing.T) {
 	const rows = 3 * mapping.SampleRecords
 	content := "n,pad\n" + strings.Repeat("1,"+strings.Repeat("x", 500)+"\n", rows) + "007,x\n"
 	for as, want := range map[string]string{"hash": "1", "json": `{"n":"1",`} {
-		got, _, err := mapFile(withKey("#{#}", as), content)
+		o := withKey("#{#}", as)
+		o.Partial = true
+		got, _, err := mapFile(o, content)
 		if err != nil || len(got) != rows+1 || !strings.HasPrefix(got[0][3], want) {
 			t.Errorf("%s: %d keys, %v", as, len(got), err)
 		}
@@ -214,7 +261,13 @@ func TestCellsAreStoredAsWritten(t *testing.T) {
 			rows, want = append(rows, []string{id, cells[0], cells[1]}), append(want, []string{"HSET", id, "id", id, "a", cells[0], "b", cells[1]})
 		}
 		_ = w.WriteAll(rows)
-		if got, _, err := mapFile(withKey("#{id}", ""), b.String()); err != nil || !slices.EqualFunc(got, want, slices.Equal) {
+		o := withKey("#{id}", "")
+		got, _, err := mapFile(o, b.String())
+		if err != nil && strings.Contains(err.Error(), "--quote double") { // the lines of a cell resemble rows
+			o.Format.Quoting = textfile.DoubledQuotes
+			got, _, err = mapFile(o, b.String())
+		}
+		if err != nil || !slices.EqualFunc(got, want, slices.Equal) {
 			t.Fatalf("%q: got %q, %v", b.String(), got, err)
 		}
 	})

@@ -62,7 +62,16 @@ func openRecords(name string, in io.Reader, left *LeftOut) (Records, error) {
 	case dataset.IsContainer(head):
 		return nil, Advise(name, b, dataset.Options{})
 	}
-	each, err := openText(name, b, left)
+	each, isTable, err := openText(name, b, left)
+	if isTable && whole != nil {
+		return func(yield func([]string) error) error {
+			left.Export = true
+			if err := checkTable(name, whole, left); err != nil {
+				return err
+			}
+			return each(yield)
+		}, nil
+	}
 	if err != nil || !compressed || whole == nil {
 		return each, err
 	}
@@ -88,29 +97,57 @@ func verifyCompressed(file io.Reader, left *LeftOut) error {
 	return ignoreErr(err, io.EOF)
 }
 
-// openText distinguishes exports, ordinary files and commands.
-func openText(name string, in *bufio.Reader, left *LeftOut) (Records, error) {
+// checkTable reads a CSV file of keys to its end, so that a malformed row fails the load before the
+// first write. People edit such files, unlike the other formats that name their keys.
+func checkTable(name string, file io.Reader, left *LeftOut) error {
+	in, _, err := dataset.Decompress(bufio.NewReaderSize(file, 1<<16))
+	if err != nil {
+		return nameFile(name, err)
+	}
+	records, _, err := record.Open(in, syntaxOf(name, left))
+	if records == nil {
+		return nameFile(name, cmp.Or(err, errors.New("the file has changed during the load")))
+	}
+	rows := 0
+	for ; err == nil; rows++ {
+		_, err = records.Next()
+	}
+	// The load reports an error in the first row, with advice for a file that is not an export.
+	if errors.Is(err, io.EOF) || rows == 1 {
+		return nil
+	}
+	return nameFile(name, err)
+}
+
+func syntaxOf(name string, left *LeftOut) record.Syntax {
 	table := slices.Contains([]string{".csv", ".tsv", ".tab", ".psv"}, dataset.Ext(name))
-	records, text, err := record.Open(in, record.Syntax{IsCommand: isCommand, IsWrite: isWrite, Table: table, Commands: left.Commands})
+	return record.Syntax{IsCommand: isCommand, IsWrite: isWrite, Table: table, Commands: left.Commands, Encoding: left.Encoding}
+}
+
+// openText distinguishes exports, ordinary files and commands.
+func openText(name string, in *bufio.Reader, left *LeftOut) (_ Records, isTable bool, _ error) {
+	syntax := syntaxOf(name, left)
+	table := syntax.Table
+	records, text, err := record.Open(in, syntax)
 	switch {
 	case records != nil:
-		return (&exportFile{name: name, in: records, left: left}).each, nil
+		return (&exportFile{name: name, in: records, left: left}).each, records.IsTable(), nil
 	case err == nil:
-		return (&commandReader{name: name, in: text, left: left}).each, nil
+		return (&commandReader{name: name, in: text, left: left}).each, false, nil
 	case text == nil, dataset.Ext(name) == ".rdb":
-		return nil, nameFile(name, err)
+		return nil, false, nameFile(name, err)
 	}
 	advice := Advise(name, text, dataset.Options{})
 	switch e, _ := errors.AsType[*NoKeyError](advice); {
 	case errors.Is(err, record.ErrPlainJSON), table && errors.Is(err, record.ErrNoHeader):
-		return nil, advice
+		return nil, false, advice
 	case e != nil && (table || len(e.Advice.Columns) > 1):
 		e.MayBeCommands = true
-		return nil, e
+		return nil, false, e
 	case e == nil && (table || errors.Is(err, record.ErrNoHeader)) && !errors.Is(advice, mapping.ErrNoRecords):
 		err = advice
 	default:
 		err = nameFile(name, err)
 	}
-	return nil, fmt.Errorf("%w; to run the lines as commands, pass --commands", err)
+	return nil, false, fmt.Errorf("%w; to run the lines as commands, pass --commands", err)
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/textfile"
 	"github.com/cairndb/cairn/engine/rdb"
 )
 
@@ -17,10 +18,10 @@ type Input struct {
 	records Records
 }
 
-// OpenInput opens any path that OpenFile accepts, or standard input for "-". isCommands is as
-// LeftOut.Commands.
-func OpenInput(path string, isCommands bool) (in *Input, err error) {
-	in = &Input{Left: &LeftOut{Chunks: true, Commands: isCommands}}
+// OpenInput opens any path that OpenFile accepts, or standard input for "-". The other
+// arguments are as in LeftOut.
+func OpenInput(path string, isCommands bool, encoding textfile.Encoding) (in *Input, err error) {
+	in = &Input{Left: &LeftOut{Chunks: true, Commands: isCommands, Encoding: encoding}}
 	if path == "-" {
 		in.records = StandardInput(context.Background(), in.Left)
 		return in, nil

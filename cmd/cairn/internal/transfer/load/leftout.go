@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/textfile"
 )
 
 // LeftOut counts the contents of a file that are not loaded.
@@ -21,9 +23,10 @@ type LeftOut struct {
 	AllowPartial bool     // an export may lack its last line
 	remarks      []string // how the file was interpreted, and lines about search indexes
 
-	Chunks   bool    // the target accepts replaceCommand, and the commands of rdb.File.Chunks
-	Commands bool    // the user has stated that a text consists of commands
-	verifier *Loader // see VerifySnapshots
+	Chunks   bool              // the target accepts replaceCommand, and the commands of rdb.File.Chunks
+	Commands bool              // the user has stated that a text consists of commands
+	Encoding textfile.Encoding // of a text without a byte-order mark
+	verifier *Loader           // see VerifySnapshots
 
 	fork *logPosition // set for a rollback file, before its first record
 

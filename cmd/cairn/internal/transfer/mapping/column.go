@@ -154,7 +154,11 @@ func (c *column) observe(f dataset.Field, r *dataset.Record) (_ dataset.Field, e
 		}
 		return f, nil
 	}
-	c.kinds |= 1 << f.Kind
+	if f.Kind == dataset.String && f.Text == "NaN" { // JSON has no other way to write this number
+		c.kinds |= 1 << dataset.Cell
+	} else {
+		c.kinds |= 1 << f.Kind
+	}
 	if c.values++; c.values == 1 {
 		c.first = strings.Clone(human.Shorten(f.Text, 60))
 	}
@@ -200,7 +204,7 @@ func (c *column) isPlaceholder(f dataset.Field) bool {
 
 func (c *column) observeCell(text string, r *dataset.Record) {
 	if c.inexact.text == "" && isExactNumber(text) {
-		if c.numeric++; r.Regional && c.marks.point.text == "" {
+		if c.numeric++; c.marks.point.text == "" && strings.Contains(text, ".") && (r.Regional || c.values <= SampleRecords) {
 			c.marks.observe(text, r)
 		}
 		return
@@ -212,6 +216,9 @@ func (c *column) observeCell(text string, r *dataset.Record) {
 	c.inexact.offer(text, r.Position)
 	if c.values <= SampleRecords && isFormattedNumber(text) {
 		c.numeric++
+		if _, withPoint := parseNumber(text, '.'); !withPoint {
+			c.marks.comma.offer(text, r.Position)
+		}
 	}
 }
 

@@ -122,8 +122,10 @@ func (m *Mapper) Examine(r *dataset.Record) error {
 		m.key = key
 	}
 	switch {
-	case err != nil, m.examined > SampleRecords && !m.needsTypes():
+	case err != nil:
 		return err
+	case m.examined > SampleRecords && !m.needsTypes() && (m.as != AsJSON || !slices.ContainsFunc(r.Fields, mayBeRounded)):
+		return nil
 	// A record that is left out is no evidence, except that a first document may enclose the records.
 	case !complete && (r.Table || m.examined > 1):
 		m.profile.addNames(r)
@@ -137,6 +139,35 @@ func defaultAs(r *dataset.Record) string {
 		return AsHash
 	}
 	return AsJSON
+}
+
+// Descriptions of the records that Map cannot store.
+const (
+	withEmptyKey  = "records with an empty key"
+	withoutValues = "records without values"
+)
+
+// LeavesOut returns the description that Map will return for the record that Examine has just seen,
+// or "" if Map stores it.
+func (m *Mapper) LeavesOut(r *dataset.Record) string {
+	isStored := func(f dataset.Field) bool {
+		if c := m.profile.root.members[f.Name]; c != nil && c.explicit {
+			var err error
+			if f, err = c.apply(f); err != nil { // its notation is not known yet
+				return true
+			}
+		}
+		return f.Kind != dataset.Null
+	}
+	switch {
+	case r.NotData != "":
+		return r.NotData
+	case m.key == nil:
+		return withEmptyKey
+	case m.as == AsHash && len(m.profile.points) == 0 && !slices.ContainsFunc(r.Fields, isStored):
+		return withoutValues
+	}
+	return ""
 }
 
 // ErrNoRecords means that a file has at most a header.
@@ -182,7 +213,7 @@ func (m *Mapper) Prepare() error {
 		if c.kinds.is(dataset.Cell) && c.typ == typeNumber && c.nan.text == "" && m.as != AsHash && len(c.bindings) == 0 {
 			c.convert()
 		}
-		if remark := c.remark(m.as, m.create != nil); remark != "" && (m.as != AsHash || m.needsTypes() || c.isAdopted()) {
+		if remark := c.remark(m.create != nil); remark != "" && (m.as != AsHash || m.needsTypes() || c.isAdopted()) {
 			m.note("%s", remark)
 		}
 	}
@@ -214,7 +245,7 @@ func (m *Mapper) Map(r *dataset.Record) (write []string, skipped string, err err
 	m.mapped++
 	var complete bool
 	if m.buf, complete, err = m.template.expand(m.buf[:0], r, m.mapped); !complete {
-		return nil, "records with an empty key", err
+		return nil, withEmptyKey, err
 	}
 	fields, err := m.profile.fieldsOf(r)
 	if err != nil {
@@ -226,7 +257,7 @@ func (m *Mapper) Map(r *dataset.Record) (write []string, skipped string, err err
 	key := string(m.buf)
 	if m.as == AsHash {
 		if write, err = m.hash(key, fields); len(write) == 2 {
-			return nil, "records without values", nil
+			return nil, withoutValues, nil
 		}
 		return write, "", err
 	}

@@ -48,25 +48,53 @@ func isExactNumber(text string) bool {
 
 var exponent = regexp.MustCompile(`^[eE][-+]?\d+$`)
 
-// fitsDouble reports whether the nearest double has all significant digits of a number.
-func fitsDouble(text string) bool {
-	digits := func(text string) string {
-		mantissa, _, _ := strings.Cut(strings.ToLower(text), "e")
-		return strings.Trim(strings.Replace(mantissa, ".", "", 1), "-0")
-	}
-	f, err := strconv.ParseFloat(text, 64)
-	return err == nil && digits(strconv.FormatFloat(f, 'e', -1, 64)) == digits(text)
+// significantDigits returns the digits of a number without the zeros around them.
+func significantDigits(text string) string {
+	mantissa, _, _ := strings.Cut(strings.ToLower(text), "e")
+	return strings.Trim(strings.Replace(mantissa, ".", "", 1), "-0")
 }
 
-// isRounded reports whether a JSON number has more digits than a document can store. Up to 17
-// digits identify a double, even if a node prints it with fewer.
+// fitsDouble reports whether the nearest double has all significant digits of a number.
+func fitsDouble(text string) bool {
+	f, err := strconv.ParseFloat(text, 64)
+	return err == nil && significantDigits(strconv.FormatFloat(f, 'e', -1, 64)) == significantDigits(text)
+}
+
+// doubleDigits is the number of digits that identify a double, even if a node prints it with fewer.
+const doubleDigits = 17
+
+// isRounded reports whether a JSON number has more digits than a document can store.
 func isRounded(text string) bool {
-	if len(text) <= len("-1.2345678901234567") {
+	if len(text) <= doubleDigits {
 		return false
 	}
+	digits := significantDigits(text)
 	_, signed := strconv.ParseInt(text, 10, 64)
 	_, unsigned := strconv.ParseUint(text, 10, 64)
-	return signed != nil && unsigned != nil && !fitsDouble(text)
+	if len(digits) <= doubleDigits || signed == nil || unsigned == nil {
+		return false
+	}
+	// Some programs, such as NumPy, print a double with more digits than it needs.
+	f, _ := strconv.ParseFloat(text, 64)
+	return significantDigits(strconv.FormatFloat(f, 'e', len(digits)-1, 64)) != digits
+}
+
+// mayBeRounded is a fast check that is true for each value that is or contains such a number.
+func mayBeRounded(f dataset.Field) bool {
+	if f.Kind != dataset.Number && !containers.has(f.Kind) {
+		return false
+	}
+	digits := 0
+	for i := 0; i < len(f.Text) && digits <= doubleDigits; i++ {
+		switch c := f.Text[i]; {
+		case c == '.', c == '0' && digits == 0:
+		case c >= '0' && c <= '9':
+			digits++
+		default:
+			digits = 0
+		}
+	}
+	return digits > doubleDigits
 }
 
 // isLargeInteger reports whether text is an integer that shares its double with another.
@@ -127,6 +155,8 @@ func isFormattedNumber(text string) bool {
 type decimalMarks struct {
 	point, comma example // values that are numbers only with that mark
 	ambiguous    example // a value such as 1,234
+	grouped      example // a value such as 1.234, which is ambiguous unless its file has decimal points
+	prefersPoint bool    // the format of that file suggests so
 }
 
 // observe adds a cell, and returns one of its readings.
@@ -143,8 +173,24 @@ func (d *decimalMarks) observe(text string, r *dataset.Record) (number string, o
 		d.point.offer(text, r.Position)
 	case withPoint != withComma && (r.Regional || strings.Contains(text, ",")):
 		d.ambiguous.offer(text, r.Position)
+	case withPoint != withComma:
+		d.grouped.offer(text, r.Position)
+		d.prefersPoint = r.PrefersDecimalPoint()
 	}
 	return withPoint, pointOK
+}
+
+// compareMarks marks values such as 1.234 as ambiguous if another column has decimal commas. A column
+// that the user converts needs evidence for the point too, because its text is not kept.
+func compareMarks(columns []*column) {
+	hasComma := slices.ContainsFunc(columns, func(c *column) bool { return c.mark == ',' || c.marks.comma.text != "" && c.isMost(c.numeric) })
+	hasPoint := slices.ContainsFunc(columns, func(c *column) bool { return c.mark == '.' || c.marks.point.text != "" })
+	for _, c := range columns {
+		isUnproven := c.explicit && !hasPoint && !c.marks.prefersPoint
+		if d := &c.marks; d.ambiguous.text == "" && (hasComma || isUnproven) {
+			d.ambiguous = d.grouped
+		}
+	}
 }
 
 func (d *decimalMarks) resolve() (mark byte, err error) {

@@ -29,6 +29,7 @@ type profile struct {
 	fields    []dataset.Field // the result of fieldsOf
 	pending   []*column       // scratch space of add
 	recent    []*column       // the columns of the latest records, by the position of their field
+	current   *dataset.Record // the one that is being added
 	hasCells  bool
 	forIndex  bool // collect the evidence that only an index needs
 	overflow  bool // a column exceeds the limits
@@ -77,7 +78,7 @@ func (p *profile) member(parent *column, name string) *column {
 	}
 	c.vectors.named = vectorName.MatchString(c.words()) && !strings.HasSuffix(c.words(), " ids")
 	for i := range p.overrides {
-		if o := &p.overrides[i]; o.label == c.label {
+		if o := &p.overrides[i]; o.label == c.label || strings.EqualFold(o.label, c.label) && !p.distinguishes(o.label, c.label) {
 			c.notation, c.explicit, o.used = o.notation, true, true
 			c.added = slices.ContainsFunc(p.points, func(point *pointColumn) bool { return point.name == c.label })
 			c.convert()
@@ -88,6 +89,28 @@ func (p *profile) member(parent *column, name string) *column {
 	}
 	parent.members[name], p.columns = c, append(p.columns, c)
 	return c
+}
+
+// distinguishes reports whether an override's label and a column's, which differ only in case, name
+// different columns.
+func (p *profile) distinguishes(wanted, label string) bool {
+	hasOwnType := slices.ContainsFunc(p.overrides, func(o override) bool { return o.label == label })
+	isNewColumn := slices.ContainsFunc(p.points, func(point *pointColumn) bool { return point.name == wanted })
+	return hasOwnType || isNewColumn || hasLabel(slices.Values(p.current.Fields), wanted)
+}
+
+// hasLabel reports whether some fields have a column with exactly that label.
+func hasLabel(fields iter.Seq[dataset.Field], label string) bool {
+	for f := range fields {
+		rest, isInside := label, true // an element has no name, and the label of its array
+		if f.Name != "" {
+			rest, isInside = strings.CutPrefix(label, f.Name+".")
+		}
+		if f.Name == label || isInside && hasLabel(f.Children, rest) {
+			return true
+		}
+	}
+	return false
 }
 
 // columnAt returns the column of a record's field i, or nil. It is called for each field in order.
@@ -117,6 +140,7 @@ func (p *profile) elements(array *column) *column {
 
 // addNames adds the columns of a record, but not its values.
 func (p *profile) addNames(r *dataset.Record) {
+	p.current = r
 	var add func(parent *column, fields iter.Seq[dataset.Field])
 	add = func(parent *column, fields iter.Seq[dataset.Field]) {
 		for f := range fields {
@@ -130,6 +154,7 @@ func (p *profile) addNames(r *dataset.Record) {
 
 // add adds the values of a record. It fails if one of them contradicts an override.
 func (p *profile) add(r *dataset.Record) error {
+	p.current = r
 	fields, err := p.fieldsOf(r)
 	if err != nil {
 		return err
@@ -199,6 +224,7 @@ func (p *profile) resolve(as string, indexed bool) (err error) {
 			return p.unknown("--type", o.label)
 		}
 	}
+	compareMarks(p.columns)
 	for _, c := range p.columns {
 		switch {
 		case !c.explicit:
@@ -245,9 +271,6 @@ func (p *profile) unknown(flag, name string) error {
 	}
 	text := fmt.Sprintf("%s: there is no column %s", flag, textfile.Quote(name))
 	near := config.Closest(name, labels)
-	if i := slices.IndexFunc(labels, func(label string) bool { return strings.EqualFold(label, name) }); i >= 0 {
-		near = labels[i]
-	}
 	if near != "" && near != name {
 		text += fmt.Sprintf(" (did you mean %s?)", textfile.Quote(near))
 	}

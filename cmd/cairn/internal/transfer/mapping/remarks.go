@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/cli/human"
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/loss"
 	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/dataset"
 	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/textfile"
 	"github.com/cairndb/cairn/engine/search/schema"
@@ -26,12 +27,23 @@ func (c *column) isIndexedAs(t schema.FieldType) bool {
 // isAdopted reports whether an existing index determines the column's type.
 func (c *column) isAdopted() bool { return len(c.bindings) > 0 && !c.bindings[0].index.derived }
 
+// CheckValues fails if Map would change a value, unless the policy accepts that. It is valid after
+// Prepare.
+func (m *Mapper) CheckValues(policy *loss.Policy) (err error) {
+	for _, c := range m.profile.columns {
+		becomesText := len(c.bindings) > 0 && c.bindings[0].isTextual()
+		if err == nil && m.as == AsJSON && c.rounded.text != "" && !becomesText {
+			err = policy.Check(loss.Partial, "%s has numbers that a document rounds, such as %s (--type %s keeps all digits)",
+				textfile.Quote(c.label), c.rounded, c.flag(typeText))
+		}
+	}
+	return err
+}
+
 // remark explains a result that may surprise the user, or returns "".
-func (c *column) remark(as string, deriving bool) string {
+func (c *column) remark(deriving bool) string {
 	name, textual := textfile.Quote(c.label), len(c.bindings) > 0 && c.bindings[0].isTextual()
 	switch {
-	case c.rounded.text != "" && as == AsJSON && !textual:
-		return fmt.Sprintf("%s has numbers that a document rounds, such as %s; --type %s keeps all digits", name, c.rounded, c.flag(typeText))
 	case c.pair.text != "":
 		return fmt.Sprintf("%s is read with the longitude first, as in %s; otherwise pass --type %s", name, c.pair, c.flag("geo-latlon"))
 	case c.missing.text != "":

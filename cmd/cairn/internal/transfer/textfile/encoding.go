@@ -3,104 +3,81 @@ package textfile
 import (
 	"bufio"
 	"bytes"
+	"cmp"
+	"errors"
 	"fmt"
 	"strings"
 	"unicode/utf8"
 
 	"golang.org/x/text/encoding"
-	"golang.org/x/text/encoding/charmap"
+	"golang.org/x/text/encoding/htmlindex"
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/encoding/unicode/utf32"
-	"golang.org/x/text/transform"
 )
 
 // ByteOrderMark starts many Unicode files, and therefore also occurs inside concatenated ones.
 const ByteOrderMark = "\uFEFF"
 
-// DecodeUnicode removes a byte-order mark, and converts UTF-16 and UTF-32 to UTF-8. It recognizes
-// UTF-16 without a mark by its first two characters, if they are ASCII.
-func DecodeUnicode(in *bufio.Reader) (text *bufio.Reader, isUnicode bool) {
-	p, _ := in.Peek(4)
-	head := string(p)
-	var e encoding.Encoding
-	switch {
-	case strings.HasPrefix(head, ByteOrderMark):
+// Encoding is the name of a text's encoding, such as windows-1250. The zero value is UTF-8.
+type Encoding string
+
+func (name Encoding) lookup() (encoding.Encoding, error) {
+	return htmlindex.Get(cmp.Or(string(name), "utf-8"))
+}
+
+// Validate reports an unknown name.
+func (name Encoding) Validate() error {
+	if _, err := name.lookup(); err != nil {
+		return fmt.Errorf("--encoding %s is unknown: use a name such as windows-1252, macintosh, shift_jis or utf-16le", Quote(string(name)))
+	}
+	return nil
+}
+
+// Decode converts a text to UTF-8. A byte-order mark takes precedence over name, which must be
+// valid, and is removed. The encoding is never guessed, because most bytes are valid in several.
+func Decode(in *bufio.Reader, name Encoding) (*bufio.Reader, Charset) {
+	e, _ := name.lookup()
+	switch p, _ := in.Peek(4); {
+	case bytes.HasPrefix(p, []byte(ByteOrderMark)):
 		for ; bytes.HasPrefix(p, []byte(ByteOrderMark)); p, _ = in.Peek(4) { // some programs add a second
 			_, _ = in.Discard(len(ByteOrderMark))
 		}
-		return in, true
-	case head == "\xff\xfe\x00\x00", head == "\x00\x00\xfe\xff":
+		return in, Charset{marked: true}
+	case string(p) == "\xff\xfe\x00\x00", string(p) == "\x00\x00\xfe\xff":
 		e = utf32.UTF32(utf32.LittleEndian, utf32.UseBOM)
-	case strings.HasPrefix(head, "\xff\xfe"), strings.HasPrefix(head, "\xfe\xff"),
-		len(p) == 4 && p[0] != 0 && p[1] == 0 && p[2] != 0 && p[3] == 0:
+	case bytes.HasPrefix(p, []byte("\xff\xfe")), bytes.HasPrefix(p, []byte("\xfe\xff")):
 		e = unicode.UTF16(unicode.LittleEndian, unicode.UseBOM)
-	case len(p) == 4 && p[0] == 0 && p[1] != 0 && p[2] == 0 && p[3] != 0:
-		e = unicode.UTF16(unicode.BigEndian, unicode.UseBOM)
-	default:
-		return in, false
+	case e == unicode.UTF8: // its decoder would replace invalid bytes, which Check must see
+		return in, Charset{}
 	}
-	return bufio.NewReaderSize(transform.NewReader(in, e.NewDecoder()), in.Size()), true
+	return bufio.NewReaderSize(e.NewDecoder().Reader(in), in.Size()), Charset{converted: true}
 }
 
-// Charset determines from a file's text whether it is UTF-8 or Windows-1252.
+// Charset detects the parts of a result of Decode that were not valid in their encoding.
 type Charset struct {
-	Unicode bool              // the text is known to be UTF-8
-	Fix     string            // the advice in errors
-	Note    func(text string) // is called when the file turns out not to be UTF-8
-
-	// The numbers of lines with non-ASCII text in UTF-8 and in Windows-1252, or 0 if there is none.
-	utf8Line, legacyLine int
-	replaced             bool // a replacement character has been reported
+	marked    bool // the text has the byte-order mark of UTF-8
+	converted bool // a decoder has replaced invalid bytes with U+FFFD
 }
 
-func isASCII(text string) bool {
-	for i := range len(text) {
-		if text[i] >= utf8.RuneSelf {
-			return false
-		}
-	}
-	return true
-}
-
-// Decode converts a cell of a line to UTF-8. A file that is not UTF-8 is read as Windows-1252,
-// unless its text is implausible in that encoding.
-func (c *Charset) Decode(cell string, line int) (string, error) {
-	if isASCII(cell) {
-		return cell, nil
-	}
-	valid := utf8.ValidString(cell)
+// Check fails if a part of the text could not be decoded.
+func (c Charset) Check(text string) error {
 	switch {
-	case valid && c.legacyLine > 0:
-		return "", fmt.Errorf("%s is UTF-8, but line %d is not: %s", Quote(cell), c.legacyLine, c.Fix)
-	case valid:
-		c.utf8Line = line
-		if c.Unicode && !c.replaced && strings.Contains(cell, "\uFFFD") {
-			c.replaced = true
-			c.Note(fmt.Sprintf("warning: line %d has a character that could not be decoded: %s", line, Quote(cell)))
-		}
-		return cell, nil
-	case c.utf8Line > 0 || c.Unicode:
-		return "", fmt.Errorf("%s is not UTF-8, but the file starts in UTF-8: %s", Quote(cell), c.Fix)
+	case c.converted && strings.Contains(text, "\uFFFD"):
+		return fmt.Errorf("%s has a character that could not be decoded: check --encoding, or convert the file to UTF-8", Quote(text))
+	case utf8.ValidString(text):
+		return nil
+	case c.marked:
+		return fmt.Errorf("%s is not UTF-8, but the file's byte-order mark declares that encoding, which overrides --encoding: save the file again", Quote(text))
 	}
-	// Western languages have few consecutive non-ASCII letters; other scripts have many.
-	const maxRun = 3
-	var text strings.Builder
-	for i, run := 0, 0; i < len(cell); i++ {
-		r := charmap.Windows1252.DecodeByte(cell[i])
-		if run++; r < utf8.RuneSelf || r == '\u00A0' {
-			run = 0
-		}
-		if r == utf8.RuneError || run > 0 && r < 0xA0 || run > maxRun && !strings.ContainsRune(westernLetters, r) {
-			return "", fmt.Errorf("%s is neither UTF-8 nor likely to be Windows-1252: %s", Quote(cell), c.Fix)
-		}
-		text.WriteRune(r)
-	}
-	if c.legacyLine == 0 {
-		c.legacyLine = line
-		c.Note(fmt.Sprintf("line %d is not UTF-8, so the file is read as Windows-1252: %s", line, Quote(text.String())))
-	}
-	return text.String(), nil
+	return fmt.Errorf("%s is not UTF-8: save the file as UTF-8, or pass --encoding with a name such as windows-1252 or windows-1250", Quote(text))
 }
 
-// westernLetters may continue a run of characters outside ASCII.
-const westernLetters = "äöüÄÖÜß€“”‘’–—…"
+// CheckStart fails if the first line of a text has a NUL byte, as UTF-16 has in ASCII characters.
+func CheckStart(head []byte) error {
+	if line, _, _ := bytes.Cut(head, []byte{'\n'}); bytes.IndexByte(line, 0) < 0 {
+		return nil
+	}
+	return errNUL
+}
+
+var errNUL = errors.New("line 1: the file is binary, or UTF-16 without a byte-order mark: for UTF-16, pass --encoding utf-16le or utf-16be")

@@ -21,6 +21,8 @@ type Syntax struct {
 	// Table is set if the name of the file suggests a table, and Commands if the user has stated
 	// that the text consists of commands.
 	Table, Commands bool
+	// Encoding is that of a text without a byte-order mark.
+	Encoding textfile.Encoding
 }
 
 func firstWord(line string) string { return strings.Trim(strings.Fields(line)[0], `"'`) }

@@ -116,8 +116,7 @@ func (s *csvSource) object(cells []string) (node, error) {
 		if !isColumn(name) || !isData && textfile.IsBlank(cell) {
 			continue
 		}
-		cell, err := s.charset.Decode(cell, s.start)
-		if err != nil {
+		if err := s.charset.Check(cell); err != nil {
 			return node{}, err
 		}
 		// An export has no carriage returns, so another program has added these.

@@ -28,12 +28,12 @@ var ErrNoHeader = errors.New("neither a command nor the header of a table with r
 // ErrPlainJSON means that a text is JSON, but does not describe keys.
 var ErrPlainJSON = errors.New(`expected one object such as {"key":"a","value":"1"} per line`)
 
-// Open detects the encoding and the format of a text. If it is neither JSON Lines nor CSV, Open
+// Open detects the format of a text. If it is neither JSON Lines nor CSV, Open
 // returns no Reader. It then returns the text itself, without its byte-order mark and converted
-// from UTF-16 if necessary. If the text may be data rather than commands, it comes with
+// to UTF-8 if necessary. If the text may be data rather than commands, it comes with
 // ErrNoHeader, ErrAmbiguous or ErrPlainJSON.
 func Open(in *bufio.Reader, syntax Syntax) (*Reader, *bufio.Reader, error) {
-	in, isUnicode := textfile.DecodeUnicode(in)
+	in, charset := textfile.Decode(in, syntax.Encoding)
 	if syntax.Commands {
 		return nil, in, nil
 	}
@@ -42,6 +42,9 @@ func Open(in *bufio.Reader, syntax Syntax) (*Reader, *bufio.Reader, error) {
 	}
 	head, err := textfile.Head(in, maxTitleLines, headSize)
 	if err != nil && !errors.Is(err, io.EOF) {
+		return nil, nil, err
+	}
+	if err := textfile.CheckStart(head); err != nil {
 		return nil, nil, err
 	}
 	lines := headLines(head)
@@ -62,7 +65,7 @@ func Open(in *bufio.Reader, syntax Syntax) (*Reader, *bufio.Reader, error) {
 	}
 	if table := findHeader(lines, syntax.startsWithCommand); table != nil {
 		table.Reader, table.rows.Lines = r, &r.lines
-		table.charset = textfile.Charset{Unicode: isUnicode, Fix: `save the file as "CSV UTF-8"`, Note: r.note}
+		table.charset = charset
 		r.source = table
 		return r, nil, nil
 	}
@@ -83,6 +86,12 @@ func Open(in *bufio.Reader, syntax Syntax) (*Reader, *bufio.Reader, error) {
 		return nil, in, fmt.Errorf("line %d: %s %w", line, textfile.Quote(first), ErrAmbiguous)
 	}
 	return nil, in, nil
+}
+
+// IsTable reports whether the text is CSV.
+func (r *Reader) IsTable() bool {
+	_, ok := r.source.(*csvSource)
+	return ok
 }
 
 // isPlainObject reports whether a text starts with an object that is not meant as a record: it has

@@ -244,9 +244,7 @@ func TestDialects(t *testing.T) {
 		"Keys of March\n\nkey\tvalue\na\t1,5 €\ncafé\t=2\n",
 		",key,value,ttl,\n0,a,\"1,5 €\",-1,\n,key,value,ttl,\n1,café,=2\n",
 		"key, value\na, \"1,5 €\"\ncafé, =2\n",
-		"key;value\na;1,5 \x80\ncaf\xe9;=2\n",
 		utf16LE("\uFEFFkey\tvalue\r\na\t1,5 €\r\ncafé\t=2\r\n"),
-		utf16LE("key\tvalue\na\t1,5 €\ncafé\t=2\n"),
 		"\uFEFF" + `{"Key":"a","value":"1,5 \u20ac","ttl":null}` + "\r\n\r\n{\n  \"value\": \"=2\",\n  \"key\": \"café\"\n}\n",
 	} {
 		if got, err := read(text); err != nil || !reflect.DeepEqual(got, want) {
@@ -279,7 +277,8 @@ func TestRejectedInput(t *testing.T) {
 		"key,value,expires_at\na,1,01/02/2030\n":             `found "01/02/2030"`,
 		"key,value,expires_at\na,1,47000\n":                  `found "47000"`,
 		"key,value\né,1\n\xe9,2\n":                           `line 3: "\xe9" is not UTF-8`,
-		"key,value\na,\xcf\xf0\xe8\xe2\xe5\xf2\n":            "neither UTF-8 nor likely to be Windows-1252",
+		"key,value\na,\xcf\xf0\xe8\xe2\xe5\xf2\n":            "pass --encoding",
+		utf16LE("key,value\na,1\n"):                          "pass --encoding utf-16le",
 		"key,type,value\na,list,x\n":                         "line 2: the value of a list must be JSON",
 		`[{"key":"a"}]`:                                      "expected one object",
 		`{"key":"a"}`:                                        `"value": expected a string`,

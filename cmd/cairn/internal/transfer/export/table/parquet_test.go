@@ -43,7 +43,7 @@ func TestParquetTypes(t *testing.T) {
 		{"hash", "1|", "INT(64,true)", "1|~"},
 		{"hash", "1||~", "STRING", ""},
 		{"hash", "a|", "STRING", "a|~"},
-		{"hash", "0.5|NaN|-inf", "DOUBLE", "0.5|~|~"}, // package dataset reads them as null
+		{"hash", "0.5|NaN|-inf", "DOUBLE", "0.5|NaN|-Infinity"},
 		{"hash", "nan|inf", "STRING", ""},
 		{"hash", "infinity|2030-01-31|-infinity", "DATE", ""},
 		{"hash", "-infinity|2030-01-31T18:00:00", "TIMESTAMP(isAdjustedToUTC=false,unit=MICROS)", ""},

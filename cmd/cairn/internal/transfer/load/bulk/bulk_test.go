@@ -35,7 +35,7 @@ func testOptions(t *testing.T, fs vfs.FS, input string) Options {
 	if err := os.WriteFile(path, []byte(input), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	in, err := load.OpenInput(path, false)
+	in, err := load.OpenInput(path, false, "")
 	if err != nil {
 		t.Fatal(err)
 	}
