@@ -45,7 +45,13 @@ func (p *Pin) Bound() bool {
 
 // Check asks a server for its identity, and calls Admit. c must be logged in, and have no unread
 // replies. If p is bound to a cluster, it also rejects a server that does not report its identity.
-func (p *Pin) Check(c *Conn) error {
+func (p *Pin) Check(c *Conn) error { return p.check(c, false) }
+
+// Require is like Check, but rejects every cluster node whose identity the user may not read, even
+// if p is not bound yet. A program whose users all lacked that permission would never be bound.
+func (p *Pin) Require(c *Conn) error { return p.check(c, true) }
+
+func (p *Pin) check(c *Conn, strict bool) error {
 	if p == nil {
 		return nil
 	}
@@ -53,6 +59,11 @@ func (p *Pin) Check(c *Conn) error {
 	known, required := p.clusterID, p.bound && !p.standalone
 	p.mu.Unlock()
 	id, err := c.identify(known)
+	if strict && IsReply(err, "NOPERM") {
+		if required = true; c.mode() == "standalone" {
+			id, err = Identity{Standalone: true}, nil
+		}
+	}
 	switch {
 	case err == nil:
 		err = p.Admit(id)

@@ -232,6 +232,18 @@ func (p *Page) Dark(dark bool) {
 	p.do("Emulation.setEmulatedMedia", map[string]any{"features": []map[string]string{{"name": "prefers-color-scheme", "value": value}}}, nil)
 }
 
+// TimeZone sets the page's time zone, such as Asia/Kolkata.
+func (p *Page) TimeZone(name string) {
+	p.t.Helper()
+	p.do("Emulation.setTimezoneOverride", map[string]any{"timezoneId": name}, nil)
+}
+
+// TrustTestServers makes the browser accept the certificates of httptest servers.
+func (p *Page) TrustTestServers() {
+	p.t.Helper()
+	p.do("Security.setIgnoreCertificateErrors", map[string]any{"ignore": true}, nil)
+}
+
 // Save writes a screenshot of the page to a file.
 func (p *Page) Save(path string) {
 	p.t.Helper()

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -46,7 +47,7 @@ func TestBrowser(t *testing.T) {
 	const document = `{"id":12345678901234567891,"2":1.0,"1":"a, \"b\": [","none":{}}`
 	v.token = mustPost[sessionInfo](v, "login", Account{"ada", "secret"}).Token
 	v.expect("SET user:doc:1 "+human.Quote(document), "OK")
-	page.Eval(`document.querySelector('[name=pattern]').value = 'doc'`)
+	page.Eval(`document.querySelector('[name=pattern]').value = 'user:doc'`)
 	click("Search")
 	shows("Delete matches")
 	click("user:doc:1")
@@ -93,7 +94,9 @@ func TestBrowser(t *testing.T) {
 	if n, err := node.Do("DBSIZE"); err != nil || n.Int() != 0 {
 		t.Errorf("after it was confirmed: %v, %v", n, err)
 	}
-	if all := page.Errors(); len(all) > 0 {
+	// Returning to the Keys tab reloads its open key, which some steps have deleted.
+	keyGone := func(text string) bool { return strings.Contains(text, "404") && strings.Contains(text, "api/value") }
+	if all := slices.DeleteFunc(page.Errors(), keyGone); len(all) > 0 {
 		t.Errorf("browser reported errors: %s", strings.Join(all, "\n"))
 	}
 	if url := page.Eval(`location.href + document.cookie + JSON.stringify(localStorage)`); strings.Contains(url, "secret") || strings.Contains(url, "cairn-console") {

@@ -38,7 +38,7 @@ func (v *testClient) await(want string) {
 
 func (v *testClient) download(id string) (status int, body string) {
 	v.t.Helper()
-	response, err := v.client.Get(v.server.URL + "/api/download/" + id)
+	response, err := v.client.Get(v.server.URL + v.prefix + "/api/download/" + id)
 	if err != nil {
 		v.t.Fatal(err)
 	}

@@ -37,6 +37,8 @@ type output struct {
 	Node string `json:"node"`
 	Text string `json:"text"`
 	Took int64  `json:"took"` // in µs, including the round trip
+	// Failed is set after any error, so that the page does not run the commands that follow.
+	Failed bool `json:"failed,omitempty"`
 	// Confirm, if set, describes what the command would do. The command has not been run.
 	Confirm string `json:"confirm,omitempty"`
 }
@@ -51,6 +53,9 @@ func (c *Console) command(s *session, r *http.Request) (any, error) {
 	}
 	if err := read(r, &line); err != nil {
 		return nil, err
+	}
+	if strings.ContainsAny(strings.TrimSpace(line.Line), "\r\n") {
+		return nil, httpError{http.StatusBadRequest, `a command must be one line: write a line break as \n, in double quotes`}
 	}
 	words, ok := resp.SplitArgs([]byte(line.Line))
 	if !ok {
@@ -102,12 +107,15 @@ func (c *Console) run(ctx context.Context, s *session, addr string, follow bool,
 				return err
 			}
 			sent = true
-			v, err = conn.Do(request...)
+			if v, err = conn.Do(request...); err != nil {
+				return err
+			}
+			v, err = remote.MarkScriptError(request, v, func(args []string) (wire.Value, error) { return conn.Do(args...) })
 			return err
 		})
 		return v, err
 	})
-	out := output{Node: addr, Took: time.Since(began).Microseconds()}
+	out := output{Node: addr, Took: time.Since(began).Microseconds(), Failed: err != nil || v.IsError()}
 	switch {
 	case err != nil && !sent:
 		out.Text = "(error) the command was not sent: " + err.Error()

@@ -16,6 +16,7 @@ import (
 	"encoding/json"
 	jsonv2 "encoding/json/v2"
 	"errors"
+	"fmt"
 	"io/fs"
 	"log/slog"
 	"net"
@@ -260,11 +261,11 @@ func (c *Console) prepare(conn *wire.Conn, account Account) error {
 	if err := conn.Login(account.User, account.Password); err != nil {
 		return err
 	}
-	// A user without any permission for CLUSTER can still use the command line.
-	if err := c.Access.Pin.Check(conn); !wire.IsReply(err, "NOPERM") {
-		return err
+	err := c.Access.Pin.Require(conn)
+	if wire.IsReply(err, "NOPERM") {
+		return fmt.Errorf("%w (a console user needs +cluster|info)", err)
 	}
-	return nil
+	return err
 }
 
 // withConn calls fn with a connection that is closed when ctx is done.

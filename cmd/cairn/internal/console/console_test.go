@@ -16,17 +16,22 @@ import (
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/datatype"
 	"github.com/cairndb/cairn/engine/types"
+	"github.com/cairndb/cairn/replication/backup/buckettest"
 	_ "github.com/cairndb/cairn/server/handlers" // registers the data types of the binary
 	"github.com/cairndb/cairn/tools/poll"
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
-func TestMain(m *testing.M) { testnode.Main(m) }
+func TestMain(m *testing.M) {
+	buckettest.Credentials()
+	testnode.Main(m)
+}
 
 // testClient is a browser with the console's page open.
 type testClient struct {
 	t      *testing.T
 	server *httptest.Server
+	prefix string // the console's path on a reverse proxy
 	client *http.Client
 	token  string
 }
@@ -59,11 +64,12 @@ func (v *testClient) fetchSession() (w sessionInfo) {
 // request sends a request as the page does, with the given headers overridden.
 func (v *testClient) request(method, path string, headers map[string]string, body io.Reader) *http.Response {
 	v.t.Helper()
-	r, err := http.NewRequestWithContext(v.t.Context(), method, v.server.URL+"/api/"+path, body)
+	r, err := http.NewRequestWithContext(v.t.Context(), method, v.server.URL+v.prefix+"/api/"+path, body)
 	if err != nil {
 		v.t.Fatal(err)
 	}
 	r.Header.Set("Origin", v.server.URL)
+	r.Header.Set("Sec-Fetch-Site", "same-origin")
 	r.Header.Set(tokenHeader, v.token)
 	for name, value := range headers {
 		if name == "Host" {
@@ -254,7 +260,7 @@ func TestUsers(t *testing.T) {
 	if got := v.run("GET a"); got != "(nil)\n" {
 		t.Errorf("a reader's GET: %s", got)
 	}
-	u, _ := http.NewRequest(http.MethodGet, v.server.URL, nil)
+	u, _ := http.NewRequest(http.MethodGet, v.server.URL+"/api/state", nil)
 	for _, cookie := range v.client.Jar.Cookies(u.URL) {
 		if strings.Contains(cookie.Value, "secret") {
 			t.Error("the password is in the cookie")
@@ -325,6 +331,7 @@ func TestOneNode(t *testing.T) {
 	if got := v.failure("command", m{"line": json.RawMessage(`"SET half \ud83d"`)}); !strings.Contains(got, "surrogate") {
 		t.Error(got)
 	}
+	v.rejects("command", m{"line": "DEL a\nDEL b"}, "one line")
 	if got := v.failure("node", m{"node": "127.0.0.1:1"}); !strings.Contains(got, "no node of this cluster") {
 		t.Error(got)
 	}

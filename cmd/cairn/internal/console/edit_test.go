@@ -154,7 +154,7 @@ func TestContendedEdit(t *testing.T) {
 func TestSearchPattern(t *testing.T) {
 	testnode.Parallel(t)
 	for text, want := range map[string]string{
-		"": "", "user": "*user*", "a[1]?": `*a\[1]\?*`, "user:*": "user:*", `"\xff"`: "*\xff*", `"a b*"`: "a b*", `"open`: `*"open*`, `""`: "",
+		"": "", "user": "user*", "a[1]?": `a\[1]\?*`, "*user:*": "*user:*", `"\xff"`: "\xff*", `"a b*"`: "a b*", `"open`: `"open*`, `""`: "",
 	} {
 		if got := searchPattern(text); got != want {
 			t.Errorf("%s: got %q, want %q", text, got, want)

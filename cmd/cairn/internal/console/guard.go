@@ -34,8 +34,8 @@ func (c *Console) guarded(next http.Handler) http.Handler {
 			http.Error(w, "The host name "+r.Host+" is not allowed: start the console with --name for it, or use its IP address.", http.StatusMisdirectedRequest)
 			return
 		}
-		if !ownOrigin(r) {
-			http.Error(w, "Cross-origin requests are not allowed.", http.StatusForbidden)
+		if !c.ownOrigin(r) {
+			http.Error(w, "Cross-origin requests are not allowed. Behind a reverse proxy, start the console with --name for its host name.", http.StatusForbidden)
 			return
 		}
 		next.ServeHTTP(w, r)
@@ -49,13 +49,18 @@ func (c *Console) allowsHost(host string) bool {
 		name = h
 	}
 	name = strings.ToLower(strings.Trim(name, "[]"))
-	return net.ParseIP(name) != nil || name == "localhost" || slices.ContainsFunc(c.Hosts, func(h string) bool { return strings.EqualFold(h, name) })
+	return net.ParseIP(name) != nil || name == "localhost" || c.isConfigured(name)
+}
+
+func (c *Console) isConfigured(name string) bool {
+	return slices.ContainsFunc(c.Hosts, func(h string) bool { return strings.EqualFold(h, name) })
 }
 
 // ownOrigin reports whether a request comes from the console's own page or from the address bar.
 // Other sites may link to the page itself, but not to the API.
-func ownOrigin(r *http.Request) bool {
-	if site := r.Header.Get("Sec-Fetch-Site"); site == "cross-site" || site == "same-site" {
+func (c *Console) ownOrigin(r *http.Request) bool {
+	site := r.Header.Get("Sec-Fetch-Site")
+	if site == "cross-site" || site == "same-site" {
 		return r.Method == http.MethodGet && r.URL.Path == "/" && r.Header.Get("Sec-Fetch-Mode") == "navigate"
 	}
 	origin := r.Header.Get("Origin")
@@ -63,5 +68,20 @@ func ownOrigin(r *http.Request) bool {
 		return r.Method == http.MethodGet || r.Method == http.MethodHead
 	}
 	u, err := url.Parse(origin)
-	return err == nil && u.Host == r.Host
+	if err != nil {
+		return false
+	}
+	// A reverse proxy may replace Host with the console's address, or omit its port.
+	return u.Host == r.Host || site == "same-origin" && c.isConfigured(u.Hostname())
+}
+
+// isForwarded reports whether a request has passed a reverse proxy, so that its user may be remote.
+func isForwarded(r *http.Request) bool {
+	headers := []string{"Forwarded", "X-Forwarded-For", "X-Forwarded-Host", "X-Forwarded-Proto", "X-Real-Ip"}
+	return slices.ContainsFunc(headers, func(name string) bool { return r.Header.Get(name) != "" })
+}
+
+// isHTTPS reports whether the browser uses HTTPS, which may end at a reverse proxy.
+func isHTTPS(r *http.Request) bool {
+	return r.TLS != nil || strings.HasPrefix(r.Header.Get("Origin"), "https://")
 }

@@ -4,28 +4,20 @@ import (
 	"cmp"
 	"context"
 	"net/http"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/cli/human"
 	"github.com/cairndb/cairn/cmd/cairn/internal/remote"
+	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/keytool"
 	"github.com/cairndb/cairn/server/wire"
 )
 
 const (
-	scanStep      = 200 // COUNT for each SCAN
-	scanPageSize  = 60  // approximate number of keys per response
+	scanPageSize  = 60 // approximate number of keys per response
 	scanTimeLimit = 300 * time.Millisecond
-	maxListed     = 2000 // a SCAN can return more keys than COUNT
 )
-
-// scanCursor is the position of a scan that visits the primaries in address order.
-type scanCursor struct {
-	Node   string `json:"node"`
-	Cursor string `json:"cursor"`
-}
 
 // foundKey is a row of the key browser.
 type foundKey struct {
@@ -37,15 +29,19 @@ type foundKey struct {
 }
 
 type foundKeys struct {
-	Keys    []foundKey  `json:"keys"`
-	Scanned int         `json:"looked"` // approximate number of keys scanned
-	Next    *scanCursor `json:"next"`   // nil at the end
+	Keys    []foundKey `json:"keys"`
+	Scanned int64      `json:"looked"`
+	Denied  int64      `json:"denied"` // matching keys that the user may not read
+	Next    *uint64    `json:"next"`   // the cursor of the next page; nil at the end
+	// Anywhere finds the text of a search for a prefix in any part of a name.
+	Anywhere string `json:"anywhere,omitempty"`
 }
 
 var globEscaper = strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `\[`)
 
 // searchPattern returns the glob pattern for the text in the search field. Text with an asterisk is
-// a pattern; any other text is a substring. Either may be quoted, for binary keys.
+// a pattern; any other text is a prefix. Either may be quoted, for binary keys. Searches, deletes
+// and exports share it, so that a job affects exactly the keys that the search lists.
 func searchPattern(text string) string {
 	if inner, ok := unquoted(text); ok {
 		text = inner
@@ -53,7 +49,7 @@ func searchPattern(text string) string {
 	if text == "" || strings.Contains(text, "*") {
 		return text
 	}
-	return "*" + globEscaper.Replace(text) + "*"
+	return globEscaper.Replace(text) + "*"
 }
 
 // keys scans for keys for a short time, and returns a cursor from which the page can continue.
@@ -61,46 +57,31 @@ func (c *Console) keys(s *session, r *http.Request) (any, error) {
 	var req struct {
 		Pattern, Type string
 		DB            int
-		From          *scanCursor
+		From          uint64
 	}
 	if err := read(r, &req); err != nil {
 		return nil, err
 	}
-	s.watcher.mu.Lock()
-	nodes := s.watcher.primaries()
-	s.watcher.mu.Unlock()
-	slices.Sort(nodes)
-	if len(nodes) == 0 {
-		return nil, httpError{http.StatusServiceUnavailable, "no primary is known yet"}
-	}
-	if req.From == nil {
-		req.From = &scanCursor{nodes[0], "0"}
-	} else if err := c.checkAddress(s, req.From.Node); err != nil {
+	pattern := searchPattern(req.Pattern)
+	page, err := keytool.ReadPage(r.Context(), c.endpoint(s), keytool.PageOptions{
+		DB: req.DB, Match: pattern, Type: req.Type, From: req.From, MinKeys: scanPageSize, MaxTime: scanTimeLimit, Wait: c.Timeout,
+	})
+	if err != nil {
 		return nil, err
 	}
-	out := foundKeys{Keys: []foundKey{}, Next: req.From}
-	for until := time.Now().Add(scanTimeLimit); out.Next != nil && len(out.Keys) < scanPageSize && time.Now().Before(until); {
-		addr := out.Next.Node
-		err := c.withConn(r.Context(), s.account, addr, func(conn *wire.Conn) error {
-			if err := selectDB(conn, req.DB); err != nil {
-				return err
-			}
-			return out.scan(conn, searchPattern(req.Pattern), req.Type, until)
-		})
-		if err != nil {
-			return nil, err
+	out := foundKeys{Keys: []foundKey{}, Scanned: page.Examined, Denied: page.Denied}
+	if page.Next != 0 {
+		out.Next = &page.Next
+	}
+	if pattern != "" && !strings.Contains(req.Pattern, "*") {
+		out.Anywhere = human.Word("*" + pattern)
+	}
+	for _, key := range page.Keys {
+		row := foundKey{Key: []byte(key.Name), Word: human.Word(key.Name), Type: key.Type, TTL: -1, Size: key.Bytes}
+		if key.ExpireAt != 0 {
+			row.TTL = max(key.ExpireAt-time.Now().UnixMilli(), 0)
 		}
-		if out.Next.Cursor != "0" {
-			continue
-		}
-		i, found := slices.BinarySearch(nodes, addr)
-		if found {
-			i++
-		}
-		out.Next = nil
-		if i < len(nodes) {
-			out.Next = &scanCursor{nodes[i], "0"}
-		}
+		out.Keys = append(out.Keys, row)
 	}
 	return out, nil
 }
@@ -112,75 +93,6 @@ func selectDB(conn *wire.Conn, db int) error {
 	}
 	_, err := do(conn, "SELECT", strconv.Itoa(db))
 	return err
-}
-
-// scan scans one node until it has found enough keys, the deadline passes or the scan is complete.
-func (f *foundKeys) scan(conn *wire.Conn, pattern, kind string, until time.Time) error {
-	for {
-		request := []string{"SCAN", f.Next.Cursor, "COUNT", strconv.Itoa(scanStep)}
-		if pattern != "" {
-			request = append(request, "MATCH", pattern)
-		}
-		if kind != "" {
-			request = append(request, "TYPE", kind)
-		}
-		v, err := conn.Do(request...)
-		if err == nil {
-			err = v.Err()
-		}
-		if err != nil {
-			return err
-		}
-		if len(v.Elems) != 2 {
-			return httpError{http.StatusBadGateway, "unexpected reply to SCAN: " + v.String()}
-		}
-		names := v.Elems[1].Strings()
-		f.Next = &scanCursor{f.Next.Node, v.Elems[0].Text}
-		f.Scanned += max(scanStep, len(names))
-		if err := f.describe(conn, names[:min(len(names), maxListed)]); err != nil {
-			return err
-		}
-		if f.Next.Cursor == "0" || len(f.Keys) >= scanPageSize || time.Now().After(until) {
-			return nil
-		}
-	}
-}
-
-// describe adds the keys with their type, TTL and size.
-func (f *foundKeys) describe(conn *wire.Conn, names []string) error {
-	for _, name := range names {
-		for _, request := range [][]string{{"TYPE", name}, {"PTTL", name}, {"MEMORY", "USAGE", name}} {
-			if err := conn.Send(request...); err != nil {
-				return err
-			}
-		}
-	}
-	if err := conn.Flush(); err != nil {
-		return err
-	}
-	for _, name := range names {
-		var replies [3]wire.Value
-		for i := range replies {
-			var err error
-			if replies[i], err = conn.Receive(); err != nil {
-				return err
-			}
-		}
-		key := foundKey{Key: []byte(name), Word: human.Word(name), Type: replies[0].Text, TTL: -1, Size: -1}
-		if replies[0].IsError() {
-			key.Type = "" // the user may not read this key
-		}
-		if !replies[1].IsError() {
-			key.TTL = replies[1].Int()
-		}
-		if !replies[2].IsError() && !replies[2].Null {
-			key.Size = replies[2].Int()
-		}
-		if key.Type != "none" { // otherwise it was deleted meanwhile
-			f.Keys = append(f.Keys, key)
-		}
-	}
-	return nil
 }
 
 // nodeOf returns the node to try first for a key: its slot's owner, or else any known node.

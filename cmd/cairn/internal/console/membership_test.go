@@ -57,3 +57,23 @@ func TestLoginWithStaleAddresses(t *testing.T) {
 		t.Errorf("got %v from the ports %v, want a rejection from the seed and two others", err, dialed)
 	}
 }
+
+// TestUnverifiableUser checks that no request reaches a cluster node whose identity the user may
+// not read, whether or not the console has seen its cluster yet.
+func TestUnverifiableUser(t *testing.T) {
+	testnode.Parallel(t)
+	node := startCluster(t, 1)[0]
+	root := openConsole(t, Options{Open: true}, node.Addr())
+	root.expect("ACL SETUSER ada on >secret ~* +@all -cluster", "OK")
+	v := openConsole(t, Options{}, node.Addr())
+	v.rejects("login", Account{"ada", "secret"}, "needs +cluster|info")
+
+	root.expect("ACL SETUSER ada +cluster|info", "OK")
+	v.token = mustPost[sessionInfo](v, "login", Account{"ada", "secret"}).Token
+	v.expect("SET a 1", "OK")
+	root.expect("ACL SETUSER ada -cluster", "OK")
+	if got := v.run("SET a 2"); !strings.Contains(got, "was not sent") {
+		t.Errorf("got %q, want a rejection", got)
+	}
+	root.expect("GET a", `"1"`)
+}

@@ -114,3 +114,19 @@ func TestDrainCopiesFunctions(t *testing.T) {
 	mustPost[m](v, "start", m{"id": plan.ID})
 	poll.Within(t, "the target has the function", time.Minute, callable)
 }
+
+// TestScriptRunsOnce checks that a script's error is never taken for a redirection, even from a
+// server that does not mark it.
+func TestScriptRunsOnce(t *testing.T) {
+	testnode.Parallel(t)
+	for _, node := range []*testnode.Node{testnode.StartCairn(t), testnode.StartRedis(t)} {
+		v := openConsole(t, Options{Open: true}, node.Addr())
+		for i, code := range []string{"MOVED", "ASK", "TRYAGAIN"} {
+			const script = `"redis.call('INCR', KEYS[1]); return redis.error_reply(ARGV[1])"`
+			if got := v.run("EVAL " + script + " 1 a '" + code + " 15495 " + node.Addr() + "'"); !strings.Contains(got, code) {
+				t.Errorf("got %q, want the script's error", got)
+			}
+			v.expect("GET a", `"`+strconv.Itoa(i+1)+`"`)
+		}
+	}
+}

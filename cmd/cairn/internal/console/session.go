@@ -16,6 +16,7 @@ import (
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/remote"
 	"github.com/cairndb/cairn/engine/wake"
+	"github.com/cairndb/cairn/server/wire"
 )
 
 const (
@@ -247,12 +248,13 @@ func (c *Console) session(w http.ResponseWriter, r *http.Request) {
 	s := c.sessions.of(r)
 	if s == nil || s.account != (Account{}) && !s.hasToken(r) {
 		err := errors.New("log in")
-		if c.Open {
+		open := c.Open && !isForwarded(r)
+		if open {
 			err = c.authenticate(r.Context(), Account{})
 		}
 		if err != nil {
 			out := sessionInfo{User: c.Access.User}
-			if c.Open && !isAuthError(err) {
+			if open && !isAuthError(err) && !wire.IsReply(err, "NOPERM") {
 				out.Error = err.Error()
 			}
 			reply(w, out, nil)
@@ -267,11 +269,12 @@ func (s *session) info() sessionInfo {
 	return sessionInfo{Token: s.token, User: cmp.Or(s.account.User, "default"), Named: s.account != Account{}}
 }
 
-// startSession creates a session and sets its cookie.
+// startSession creates a session and sets its cookie. The cookie has no path, so the browser limits
+// it to the API's directory, under whichever prefix a reverse proxy serves that.
 func (c *Console) startSession(w http.ResponseWriter, r *http.Request, account Account) *session {
 	s := c.sessions.add(account)
 	http.SetCookie(w, &http.Cookie{
-		Name: cookieName(r), Value: s.id, Path: "/", HttpOnly: true, SameSite: http.SameSiteStrictMode, Secure: r.TLS != nil,
+		Name: cookieName(r), Value: s.id, HttpOnly: true, SameSite: http.SameSiteStrictMode, Secure: isHTTPS(r),
 	})
 	return s
 }
@@ -338,6 +341,9 @@ func (c *Console) authenticate(ctx context.Context, account Account) error {
 		if i := slices.IndexFunc(errs, isAuthError); i >= 0 && len(errs[i+1:]) == retries {
 			return errs[i]
 		}
+	}
+	if i := slices.IndexFunc(errs, func(err error) bool { return wire.IsReply(err, "NOPERM") }); i >= 0 {
+		return errs[i] // the other nodes repeat it
 	}
 	return errors.Join(errs...)
 }

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/cli/human"
 	"github.com/cairndb/cairn/server/wire"
@@ -47,14 +46,14 @@ func factText(v wire.Value, separator string) string {
 // readSeries reads samples, newest first. The cursor is an inclusive upper bound on the next
 // sample's time.
 func (out *value) readSeries(conn *wire.Conn, key, from string, rows int) error {
-	out.Columns = []string{"timestamp", "UTC", "value"}
+	out.Columns = []string{"timestamp", "value"} // the page adds the time, in its own zone
 	v, err := do(conn, "TS.REVRANGE", key, "-", cmp.Or(from, "+"), "COUNT", strconv.Itoa(rows))
 	for _, sample := range v.Elems {
 		if len(sample.Elems) != 2 {
 			return unexpectedReply(sample)
 		}
 		at := sample.Elems[0].Int()
-		out.add("", []string{sample.Elems[0].Text, time.UnixMilli(at).UTC().Format("2006-01-02 15:04:05.000"), sample.Elems[1].Text})
+		out.add("", []string{sample.Elems[0].Text, sample.Elems[1].Text})
 		if len(out.Rows) == rows && at > 0 {
 			out.Next = strconv.FormatInt(at-1, 10)
 		}

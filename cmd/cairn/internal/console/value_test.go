@@ -25,7 +25,7 @@ func TestViewsOfTypes(t *testing.T) {
 		lastRow, fact string
 	}{
 		{`JSON.SET small $ {"a":[1,null]}`, "small", 1, `{"a":[1,null]}`, ""},
-		{"TS.CREATE ts LABELS room 7;TS.MADD" + numbered(" ts %d 1.5"), "ts", 120, "0|1970-01-01 00:00:00.000|1.5", "labels: room 7"},
+		{"TS.CREATE ts LABELS room 7;TS.MADD" + numbered(" ts %d 1.5"), "ts", 120, "0|1.5", "labels: room 7"},
 		{"ARMSET ar" + numbered(" %d000 x") + " 18446744073709551614 end", "ar", 121, "18446744073709551614|end", "count: 121"},
 		{"BF.MADD bf a b", "bf", 0, "", "Number of items inserted: 2"},
 		{"CF.ADD cf a", "cf", 0, "", "Number of items inserted: 1"},

@@ -3,9 +3,11 @@
 import { api } from './api.js';
 import { timeAxis, timeTicks } from './axis.js';
 import { el, show, svg } from './dom.js';
-import { bytes, clock, micros, short } from './format.js';
+import { bytes, micros, short } from './format.js';
 import { nodeDetails } from './node.js';
+import { Poller } from './requests.js';
 import { nodesOf } from './shards.js';
+import { clock } from './time.js';
 
 const charts = [
   ['Commands', { ops: '' }, (n) => (n === null ? '–' : short(n) + '/s')],
@@ -23,21 +25,23 @@ const cacheCharts = [
   ['Evictions', { evictions: '' }, (n) => (n === null ? '–' : short(n) + '/s')],
 ];
 const minTop = { CPU: 0.015 }; // cores; other axes extend to at least 2 units
-const every = 5000;
 const minSteps = 30; // minimum steps shown, for a console that has just started
 const [width, height] = [360, 100];
 
 let parts;
 let node = '';
-let asked = 0;
 let hour;
 let at = null; // the step under the pointer
+const poller = new Poller(5000, refresh);
 
 export function open(section) {
-  asked = 0;
-  if (parts) return;
+  if (!parts) build(section);
+  poller.now();
+}
+
+function build(section) {
   parts = { charts: el('div', { class: 'charts' }), commands: el('div', { class: 'wide' }), details: el('div', { class: 'card details', hidden: true }) };
-  parts.node = el('select', { 'aria-label': 'Node', onchange: (e) => { node = e.currentTarget.value; asked = 0; refresh(); } });
+  parts.node = el('select', { 'aria-label': 'Node', onchange: (e) => select(e.currentTarget.value) });
   section.replaceChildren(el('div', { class: 'row' }, el('h1', null, 'The last hour'), parts.node), parts.charts,
     el('div', { class: 'card' }, el('div', { class: 'head' }, el('h2', null, 'Top commands'), el('span', { class: 'soft small' }, 'all nodes, the last ten seconds')), parts.commands), parts.details);
 }
@@ -45,20 +49,26 @@ export function open(section) {
 export function update(section, state) {
   if (!state.report) return;
   show(parts.node, el('option', { value: '' }, 'All nodes'), nodesOf(state.report).filter((n) => n.address).map((n) => el('option', { value: n.address }, n.address)));
-  if (node && !nodesOf(state.report).some((n) => n.address === node)) [node, asked] = ['', 0]; // it was removed
+  if (node && !nodesOf(state.report).some((n) => n.address === node)) select(''); // it was removed
   parts.node.value = node;
   commands(state.commands ?? []);
-  refresh();
+  poller.tick();
 }
 
-async function refresh() {
-  if (Date.now() - asked < every) return;
-  asked = Date.now();
-  const wanted = node;
+// select removes the previous node's data at once, so that it never appears under another's name.
+function select(address) {
+  node = address;
+  show(parts.charts);
+  show(parts.details);
+  parts.details.hidden = true;
+  poller.now();
+}
+
+async function refresh(signal) {
   const [newest, details] = await Promise.all([
     api('history', { node }).catch(() => null), node ? api('node', { node }).catch((error) => error) : null,
   ]);
-  if (wanted !== node || !newest) return;
+  if (signal.aborted || !newest) return;
   hour = recent(newest);
   draw();
   parts.details.hidden = !node;

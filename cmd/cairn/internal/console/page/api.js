@@ -1,7 +1,9 @@
 // The client for the console's API. The token proves that a request comes from this page. It is
 // stored for other tabs, and is useless without the session cookie. No password is stored.
 
-const tokenKey = 'cairn-token';
+import { inLocalTime } from './time.js';
+
+const tokenKey = 'cairn-token' + location.pathname; // a reverse proxy can serve several consoles
 let token = localStorage.getItem(tokenKey) ?? '';
 
 export class Unauthorized extends Error {}
@@ -16,9 +18,10 @@ async function request(path, options) {
   }
   if (response.ok) return response;
   const type = response.headers.get('Content-Type') ?? '';
-  const body = type.startsWith('application/json') ? await response.json() : { error: (await response.text()).trim() };
+  const body = type.startsWith('application/json') ? await response.json()
+    : { error: (type.startsWith('text/plain') && (await response.text()).trim()) || `The request failed with HTTP status ${response.status}.` };
   if (response.status === 401) throw new Unauthorized(body.error);
-  throw Object.assign(new Error(body.error), { status: response.status });
+  throw Object.assign(new Error(inLocalTime(body.error)), { status: response.status });
 }
 
 const send = async (path, options) => (await request(path, options)).json();

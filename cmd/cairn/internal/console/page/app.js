@@ -3,7 +3,8 @@
 
 import { api, login, logout, Unauthorized, session } from './api.js';
 import { ask, closeDialog, el, show } from './dom.js';
-import { clock } from './format.js';
+import { latest } from './requests.js';
+import { clock, updateCountdowns } from './time.js';
 import * as activity from './activity.js';
 import * as backups from './backups.js';
 import * as cluster from './cluster.js';
@@ -21,9 +22,14 @@ const $ = (id) => document.getElementById(id);
 const part = (name) => $('part-' + name); // prefixed, or the browser would scroll to the element
 let state = null; // the latest cluster state
 let named = false;
+let user = null; // whose data the views hold
 let timer;
+const startPoll = latest();
 
-const current = () => (location.hash.slice(1).split('/')[0] in views ? location.hash.slice(1).split('/')[0] : 'cluster');
+function current() {
+  const [name] = location.hash.slice(1).split('/');
+  return Object.hasOwn(views, name) ? name : 'cluster';
+}
 
 function showOnly(shown) {
   for (const [name, view] of Object.entries(views)) {
@@ -65,12 +71,15 @@ function header() {
 
 async function poll() {
   clearTimeout(timer);
+  const signal = startPoll();
+  updateCountdowns();
   try {
-    state = await api('state');
+    state = await api('state', {}, signal);
     setBanner(state.lost ? `No node is responding: ${state.lost.replaceAll('\n', '; ')}.` + (state.report ? ` The data shown is from the last response. Updates resume when the cluster is reachable (last attempt: ${clock(state.at)}).` : '') : '');
     header();
     views[current()].update(part(current()), state);
   } catch (error) {
+    if (signal.aborted) return;
     if (error instanceof Unauthorized) return enter();
     setBanner(error.message);
   }
@@ -99,7 +108,8 @@ async function enter() {
 }
 
 function begin(welcome) {
-  named = welcome.named;
+  if (user !== null && user !== welcome.user) return location.reload(); // clears the other user's data
+  ({ user, named } = welcome);
   $('login').hidden = $('wait').hidden = true;
   $('nav').hidden = false;
   show($('account'), el('span', null, welcome.user), el('button', { class: 'tiny', onclick: named ? confirmLogout : () => showLogin('') }, named ? 'Log out' : 'Log in'));
@@ -107,8 +117,9 @@ function begin(welcome) {
   poll();
 }
 
-function showLogin(user) {
+function showLogin(name) {
   clearTimeout(timer);
+  startPoll();
   closeDialog();
   $('nav').hidden = $('wait').hidden = true;
   showOnly(null);
@@ -118,7 +129,7 @@ function showLogin(user) {
   show($('account'));
   $('login').hidden = false;
   const form = $('login').querySelector('form');
-  form.elements.user.value ||= user;
+  form.elements.user.value ||= name;
   form.elements[form.elements.user.value ? 'password' : 'user'].focus();
 }
 
@@ -149,6 +160,14 @@ $('login').querySelector('form').onsubmit = async (event) => {
     button.disabled = false;
   }
 };
+
+// The hash selects the view, so the link must not change it.
+document.querySelector('.skip').onclick = (event) => { event.preventDefault(); $('main').focus(); };
+
+// In a narrow window, the navigation has its own row. The tab order follows the document.
+const narrow = matchMedia('(width <= 1150px)');
+narrow.onchange = () => $('nav')[narrow.matches ? 'before' : 'after']($('account'));
+narrow.onchange();
 
 addEventListener('hashchange', () => { $('main').focus({ preventScroll: true }); navigate(); });
 document.addEventListener('visibilitychange', () => { if (!document.hidden && !$('nav').hidden) poll(); });

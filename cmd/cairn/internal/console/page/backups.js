@@ -2,54 +2,59 @@
 
 import { api } from './api.js';
 import { timeAxis, timeTicks } from './axis.js';
-import { el, show } from './dom.js';
-import { bytes, dateTime, many, seconds } from './format.js';
+import { databaseField, el, show } from './dom.js';
+import { bytes, many, seconds } from './format.js';
 import { jobList, planBackup, planRestore } from './jobs.js';
 import { isJSON } from './json.js';
+import { latest, Poller } from './requests.js';
+import { dateTime, inLocalTime, localISO } from './time.js';
 import { formatted } from './value.js';
 
-const every = 30_000;
-
 let parts;
-let asked = 0;
 let view;
 let showJobs;
+const poller = new Poller(30_000, load);
+const startPreview = latest();
 
 // localInput formats a time for a datetime-local field.
-const localInput = (ms) => new Date(ms - new Date(ms).getTimezoneOffset() * 60_000).toISOString().slice(0, 19);
+const localInput = (ms) => localISO(ms).slice(0, 19);
 const span = (s) => ({ ...s, from: Date.parse(s.from), to: Date.parse(s.to) });
 
 export function open(section) {
-  asked = 0;
-  if (parts) return;
+  if (!parts) build(section);
+  poller.now();
+}
+
+function build(section) {
   parts = { timeline: el('div', { class: 'card' }), jobs: el('div', { class: 'column' }), named: el('div', { class: 'card' }), past: el('div', { class: 'past value' }) };
-  const forget = () => { show(parts.past); draw(); };
   parts.form = el('form', { class: 'find', oninput: forget, onsubmit: (event) => { event.preventDefault(); preview(); } },
     el('label', { class: 'grow' }, 'Key', el('input', { name: 'key', class: 'mono', required: true, placeholder: 'user:42', spellcheck: 'false', autocapitalize: 'none', autocomplete: 'off' })),
-    el('label', null, 'Database', el('input', { name: 'db', type: 'number', min: 0, max: 127, value: 0 })),
+    databaseField(),
     el('label', null, 'From', el('select', { name: 'backup' })),
     parts.time = el('label', null, 'Local time', el('input', { name: 'time', type: 'datetime-local', step: 1 })),
     el('button', { class: 'main' }, 'Show value'));
   parts.locked = el('p', { class: 'soft' }, 'The backups are encrypted. To restore keys here, start the console with ', el('code', null, '--identity FILE'), '.');
   parts.more = el('div', { class: 'browse', hidden: true }, parts.named, el('div', { class: 'card' }, el('div', { class: 'head' }, el('h2', null, 'Restore a key')), parts.locked, parts.form, parts.past));
-  showJobs = jobList(parts.jobs, ['backup', 'restore'], () => { asked = 0; });
+  showJobs = jobList(parts.jobs, ['backup', 'restore'], () => poller.now());
   section.replaceChildren(el('div', { class: 'row' }, el('h1', null, 'Backups'), parts.backUp = el('button', { class: 'push', hidden: true, onclick: planBackup }, 'Back up …')), parts.timeline, parts.jobs, parts.more);
   show(parts.timeline, el('p', { class: 'soft' }, 'Reading the backup storage …'));
 }
 
-export async function update(section, state) {
+export function update(section, state) {
   showJobs(state);
-  if (Date.now() - asked < every) return;
-  asked = Infinity; // one request at a time
+  poller.tick();
+}
+
+async function load(signal) {
   try {
-    view = await api('backups');
+    view = await api('backups', {}, signal);
     draw();
   } catch (error) {
+    if (signal.aborted) return;
     view = null;
     parts.more.hidden = true;
     show(parts.timeline, el('h2', null, 'The backups cannot be read'), el('p', { class: 'error' }, error.message));
   }
-  asked = Date.now();
 }
 
 function draw() {
@@ -75,6 +80,12 @@ function draw() {
 function select(name, ms) {
   parts.form.elements.backup.value = name;
   if (!name) parts.form.elements.time.value = localInput(ms);
+  forget();
+}
+
+// forget removes the earlier value, and its restore buttons, once the form asks for another.
+function forget() {
+  startPreview();
   show(parts.past);
   draw();
 }
@@ -101,14 +112,14 @@ function timeline(catalog) {
   show(parts.timeline,
     el('div', { class: 'head' }, el('h2', null, windows.length ? `Restorable from ${dateTime(windows[0].from)} to ${dateTime(windows.at(-1).to)}` + (gaps.length ? `, with ${many(gaps.length, 'gap', 'gaps')}` : '') : 'No point in time is restorable'),
       el('span', { class: 'soft small mono push location' }, catalog.url + (catalog.encrypted ? ', encrypted' : ''))),
-    !windows.length && el('p', { class: 'soft' }, catalog.why),
+    !windows.length && el('p', { class: 'soft' }, inLocalTime(catalog.why ?? '')),
     el('div', { class: 'timeline' },
       el('div', { class: 'marks' }, marks.map((m) => el('button', { class: m.problem ? 'mark bad' : 'mark', left: left(m.at), title: `${m.name}, ${dateTime(m.at)}`, 'aria-label': m.name, disabled: !!m.problem, onclick: () => select(m.name) }))),
       el('div', { class: 'track', onclick: pick }, windows.map(band('window')), gaps.map(band('gap')), cursor >= from && cursor <= to && el('i', { class: 'cursor', left: left(cursor) })),
       timeAxis(timeTicks(from, to, innerWidth < 640 ? 3 : 9))),
     el('div', { class: 'legend soft small' }, [['window', 'restorable'], ['gap', 'gap'], ['mark', 'named backup'], ['cursor', 'selected time; click to change']].map(([kind, text]) => el('span', null, el('i', { class: kind }), text))),
     gaps.length + problems.length > 0 && el('ul', { class: 'problems' },
-      gaps.map((g) => el('li', null, el('strong', null, `Gap of ${seconds((g.to - g.from) / 1000)}: ${dateTime(g.from)} to ${dateTime(g.to)}`), el('div', { class: 'remedy' }, g.why))),
+      gaps.map((g) => el('li', null, el('strong', null, `Gap of ${seconds((g.to - g.from) / 1000)}: ${dateTime(g.from)} to ${dateTime(g.to)}`), el('div', { class: 'remedy' }, inLocalTime(g.why)))),
       problems.map((text) => el('li', { class: 'bad' }, text))));
 }
 
@@ -118,7 +129,7 @@ function named(backups) {
       el('thead', null, el('tr', null, el('th', null, 'Name'), el('th', null, 'Time'), el('th', { class: 'n extra' }, 'Size'))),
       el('tbody', null, backups.toReversed().map((b) => el('tr', { 'aria-selected': String(parts.form.elements.backup.value === b.name) },
         el('td', { class: 'key' }, el('button', { class: 'plain', title: b.name, disabled: !!b.problem, onclick: () => select(b.name) }, b.name),
-          el('div', { class: b.problem ? 'error small note' : 'soft small note' }, b.problem ? 'Cannot be restored: ' + b.problem : [!b.exact && 'approximate', b.kept && 'kept indefinitely'].filter(Boolean).join(', '))),
+          el('div', { class: b.problem ? 'error small note' : 'soft small note' }, b.problem ? 'Cannot be restored: ' + inLocalTime(b.problem) : [!b.exact && 'approximate', b.kept && 'kept indefinitely'].filter(Boolean).join(', '))),
         el('td', null, dateTime(b.time)), el('td', { class: 'n extra' }, bytes(b.bytes))))))));
 }
 
@@ -129,10 +140,10 @@ function wanted() {
 
 async function preview() {
   const want = wanted();
-  const stale = () => JSON.stringify(want) !== JSON.stringify(wanted());
+  const signal = startPreview();
   show(parts.past, el('p', { class: 'soft' }, 'Reading the key from the backup …'));
-  const past = await api('past', want).catch((error) => error);
-  if (stale()) return;
+  const past = await api('past', want, signal).catch((error) => error);
+  if (signal.aborted) return;
   if (past instanceof Error) show(parts.past, el('p', { class: 'error' }, past.message));
   else if (!past.exists) show(parts.past, el('p', null, `The key did not exist at ${dateTime(past.time)}.`));
   else {

@@ -2,25 +2,26 @@
 
 import { api } from './api.js';
 import { copier, el, show } from './dom.js';
-import { bytes, clock, count, many, micros, seconds, short } from './format.js';
+import { bytes, count, many, micros, seconds, short } from './format.js';
 import { openNode } from './node.js';
 import { planBackup, planRebalance, planScrub, jobList } from './jobs.js';
+import { Poller } from './requests.js';
 import { Ring } from './ring.js';
 import { unhealthy, colourOf, dotOf, slotsText } from './shards.js';
 import { activityOf, healthOf, lastScrubOf } from './storage.js';
+import { clock, inLocalTime } from './time.js';
 
 // Up to fewShards shards, the table has a row per node; above that, a row per shard.
 const fewShards = 16;
 const maxNodesBesideEvents = 8; // with more nodes, the events move below the ring
-const countEvery = 5000;
 
 let parts; // the section's elements, once it has been opened
 let ring;
 let showJobs;
-let counted = 0;
 let by = 'keys';
 let query = '';
 let newest;
+const slotCounts = new Poller(5000, countSlots);
 
 const measures = { keys: 'keys', bytes: 'bytes', load: 'µs of commands' };
 
@@ -33,7 +34,7 @@ export function open(section) {
   const canvas = el('canvas', { role: 'img', 'aria-label': 'The slots of the cluster by shard; the adjacent table has the same information' });
   const hint = el('p', { class: 'soft small hint' });
   ring = new Ring(canvas, hint);
-  parts.by = el('select', { 'aria-label': 'Metric shown by the rays', onchange: (e) => { by = e.currentTarget.value; counted = 0; countSlots(); } },
+  parts.by = el('select', { 'aria-label': 'Metric shown by the rays', onchange: (e) => { by = e.currentTarget.value; slotCounts.now(); } },
     el('option', { value: 'keys' }, 'Keys'), el('option', { value: 'bytes' }, 'Bytes'), el('option', { value: 'load' }, 'Load'));
   parts.filter = el('input', { type: 'search', placeholder: 'Find a node', 'aria-label': 'Find a node', hidden: true });
   parts.filter.oninput = () => { query = parts.filter.value.trim().toLowerCase(); if (newest) shards(newest); };
@@ -65,16 +66,12 @@ export function update(section, state) {
   parts.actions.firstChild.hidden = state.report.shards.length < 2;
   shards(state);
   events(state);
-  if (!state.alone && !state.lost) countSlots();
+  if (!state.alone && !state.lost) slotCounts.tick();
 }
 
-async function countSlots() {
-  if (Date.now() - counted < countEvery) return;
-  counted = Date.now();
-  const asked = by;
+async function countSlots(signal) {
   try {
-    const counts = await api('slots', { by });
-    if (asked === by) ring.count(counts, measures[by]);
+    ring.count(await api('slots', { by }, signal), measures[by]);
   } catch { /* the state poll reports the problem */ }
 }
 
@@ -84,7 +81,7 @@ function problems(state) {
     // The banner already shows the outage.
     const listed = state.problems.filter((p) => p.text !== report.unserved?.summary);
     show(parts.problems, el('ul', { class: 'problems', 'aria-label': 'Problems' }, listed.toSorted((a, b) => b.bad - a.bad).map((p) => el('li', { class: p.bad && 'bad' },
-      el('strong', null, p.text),
+      el('strong', null, inLocalTime(p.text)),
       (p.advice || p.command) && el('div', { class: 'remedy' }, p.advice && el('span', null, p.advice), p.command && [el('code', null, p.command), copier(p.command)])))));
     return;
   }
@@ -189,6 +186,6 @@ function shortShard(nodes, shard) {
 function events(state) {
   const kinds = { bad: 'bad', good: '', change: 'off' };
   show(parts.events, state.events.length
-    ? el('ul', { class: 'events' }, state.events.map((e) => el('li', null, el('time', null, clock(e.at)), el('span', { class: 'dot ' + kinds[e.kind] }), el('span', null, e.text))))
+    ? el('ul', { class: 'events' }, state.events.map((e) => el('li', null, el('time', null, clock(e.at)), el('span', { class: 'dot ' + kinds[e.kind] }), el('span', null, inLocalTime(e.text)))))
     : el('p', { class: 'soft' }, 'No events since the console started. Failovers, repairs, slot migrations and membership changes appear here.'));
 }

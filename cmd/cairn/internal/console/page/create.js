@@ -49,7 +49,7 @@ export async function renameKey(ref, word) {
   const move = el('input', { type: 'checkbox' });
   const offer = el('label', { class: 'check', hidden: true }, move, 'Copy the key to the other slot, then delete the original. Clients can briefly see both.');
   let renamed;
-  const closed = submit('Rename key', [subject(word), el('label', null, 'New name', name), nameHint(), offer], { text: 'Rename' }, async () => {
+  const closed = submit('Rename key', [subject(ref, word), el('label', null, 'New name', name), nameHint(), offer], { text: 'Rename' }, async () => {
     try {
       renamed = await api('rename', { ...ref, to: name.value, move: move.checked });
     } catch (error) {

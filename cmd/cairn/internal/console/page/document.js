@@ -2,8 +2,8 @@
 // JSON text throughout, since parsing would round large numbers.
 
 import { api } from './api.js';
-import { el, plain, report, show, submit } from './dom.js';
-import { subject } from './edit.js';
+import { el, plain, show, submit } from './dom.js';
+import { load, subject } from './edit.js';
 import { bytes, count, many } from './format.js';
 import { compact, indented } from './json.js';
 
@@ -86,7 +86,7 @@ export class DocumentTree {
     const container = isContainer(node);
     const action = (text, change) => el('button', {
       class: 'plain', 'aria-label': `${text} ${node.path}`,
-      onclick: async () => { await change(this.ref(node), node, subject(this.key.word, node.path)); this.changed(); },
+      onclick: async () => { await change(this.ref(node), node, subject(this, this.key.word, node.path)); this.changed(); },
     }, text);
     const row = el('div', { class: 'entry' },
       container ? el('button', { class: 'plain twist', 'aria-expanded': String(!!node.children), 'aria-label': 'Children of ' + node.path, onclick: () => this.toggle(node) }) : el('span', { class: 'twist' }),
@@ -144,7 +144,7 @@ function editor(text, rows) {
 }
 
 async function edit(ref, node, heading) {
-  const old = await api('json/element', ref).catch((error) => report('Failed to load the value', error));
+  const old = await load('json/element', ref);
   if (!old) return;
   const [field, read] = editor(indented(old.text), isContainer(node) || old.text.length > 200 ? 14 : 3);
   await submit('Edit value', [heading, field], { text: 'Save' }, () => api('json/edit', { ...ref, op: 'set', version: old.version, text: read() }));

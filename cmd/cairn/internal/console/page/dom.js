@@ -24,6 +24,25 @@ export const svg = (tag, props, ...children) => fill(document.createElementNS(SV
 // plain holds the props of a field for data, which the browser must not correct.
 export const plain = { spellcheck: 'false', autocapitalize: 'none', autocomplete: 'off' };
 
+// databaseField returns the field that selects a database. changed is called with each valid number.
+export function databaseField(changed) {
+  const input = el('input', { name: 'db', type: 'number', min: 0, max: 127, value: 0, required: true });
+  input.oninput = input.onchange = () => { if (input.validity.valid) changed?.(input.valueAsNumber); };
+  return el('label', null, 'Database', input);
+}
+
+// linesField returns a field that keeps pasted line breaks, which a one-line field would remove.
+// Enter submits its form, unless props.onkeydown has handled the key.
+export const linesField = (props) => el('textarea', {
+  ...plain, ...props, class: 'lines', rows: 1, enterkeyhint: 'send',
+  onkeydown: (event) => {
+    props.onkeydown?.(event);
+    if (event.key !== 'Enter' || event.shiftKey || event.isComposing || event.defaultPrevented) return;
+    event.preventDefault();
+    event.currentTarget.form.requestSubmit();
+  },
+});
+
 const handlers = ['onclick', 'onkeydown', 'onpointermove', 'onpointerleave', 'onchange'];
 
 // show updates an element to contain children. It reuses unchanged nodes, which preserves focus,
@@ -59,15 +78,18 @@ function renew(old, fresh) {
 
 const dialog = document.getElementById('dialog');
 
+let dismiss; // resolves the dialog's current question
+
 // ask opens a dialog with a title, a body and buttons. It resolves to the value of the pressed
 // button, or undefined if the dialog is dismissed.
 export function ask(title, body, buttons) {
+  dismiss?.();
   return new Promise((resolve) => {
-    let answer;
+    dismiss = resolve;
     const heading = el('h1', { id: 'dialog-title' }, title);
     const press = (b) => async () => {
       if (b.check && !(await b.check())) return;
-      answer = b.value;
+      resolve(b.value);
       if (heading.isConnected) dialog.close(); // a slow check can outlast its dialog
     };
     dialog.replaceChildren(
@@ -79,33 +101,49 @@ export function ask(title, body, buttons) {
     dialog.onkeydown = (event) => {
       if (event.key !== 'Enter' || event.isComposing || !event.target.matches(event.ctrlKey || event.metaKey ? 'input, textarea' : 'input')) return;
       event.preventDefault();
-      dialog.querySelector('.buttons .main:not(.danger)')?.click();
+      if (!event.repeat) dialog.querySelector('.buttons .main:not(.danger)')?.click();
     };
-    dialog.onclose = () => resolve(answer);
+    dialog.onclose = () => { if (!dialog.open) resolve(); }; // the event of an earlier question can be late
     if (!dialog.open) dialog.showModal();
+    else (dialog.querySelector('[autofocus]') ?? dialog.querySelector('input, textarea, select, button')).focus();
   });
 }
 
+// waitFor shows a dialog until request settles, so that the page cannot change before the dialog
+// that needs the reply. It resolves to the reply, and leaves the dialog open for the next question.
+// It resolves to undefined if the user has closed the dialog, or has seen the request's error.
+export async function waitFor(text, failureTitle, request) {
+  let waiting = true;
+  ask('Please wait', el('p', { class: 'soft' }, text), [{ text: 'Cancel' }]).then(() => { waiting = false; });
+  try {
+    const reply = await request;
+    if (waiting) return reply;
+  } catch (error) {
+    if (waiting) await report(failureTitle, error);
+  }
+}
+
 // submit opens a dialog whose main button runs action. It resolves to true once action has
-// succeeded. An error is shown in the dialog, which stays open with the user's input.
-export function submit(title, body, button, action) {
+// succeeded. An error is shown in the dialog, which stays open with the user's input. Closing the
+// dialog cannot undo a request that has been sent, so its outcome is still awaited and reported.
+export async function submit(title, body, button, action) {
   const failure = el('p', { class: 'error', role: 'alert' });
-  let busy = false;
+  let pending = null;
   const check = async () => {
-    if (busy) return false;
-    busy = true;
+    if (pending) return false;
+    pending = Promise.try(action);
     try {
-      await action();
+      await pending;
       return true;
     } catch (error) {
+      pending = null;
       failure.textContent = error.message;
       failure.scrollIntoView({ block: 'center' });
       return false;
-    } finally {
-      busy = false;
     }
   };
-  return ask(title, [body, failure], [{ text: 'Cancel' }, { ...button, main: true, value: true, check }]);
+  await ask(title, [body, failure], [{ text: 'Cancel' }, { ...button, main: true, check }]);
+  return pending?.then(() => true, (error) => report(`${title}: failed`, error));
 }
 
 // report shows an error in a dialog.

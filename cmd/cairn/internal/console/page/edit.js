@@ -2,25 +2,18 @@
 // with its database and type and, for a collection, the name of an element.
 
 import { api } from './api.js';
-import { el, plain, report, submit } from './dom.js';
-import { seconds } from './format.js';
+import { el, plain, submit, waitFor } from './dom.js';
 import { compact, indented, isJSON } from './json.js';
+import { countdown, withDeadline } from './time.js';
 
 const elementNames = { hash: 'field', list: 'element', set: 'member', zset: 'member', stream: 'entry', 'TSDB-TYPE': 'sample', trietype0: 'suggestion' };
-export const subject = (...words) => el('p', { class: 'subject' }, words.filter(Boolean).join(' › '));
+export const subject = ({ db }, ...words) => el('p', { class: 'subject' }, [`database ${db}`, ...words].filter(Boolean).join(' › '));
 const base64 = (text) => btoa([...new TextEncoder().encode(text)].map((byte) => String.fromCharCode(byte)).join(''));
 
-async function load(ref) {
-  try {
-    return await api('element', ref);
-  } catch (error) {
-    await report('Failed to load the value', error);
-    return null;
-  }
-}
+export const load = (name, ref) => waitFor('Loading the current value …', 'Failed to load the value', api(name, ref));
 
 export async function editElement(ref, word, label) {
-  const old = await load(ref);
+  const old = await load('element', ref);
   if (!old) return true;
   const json = !old.escaped && isJSON(old.text);
   const wasCompact = json && compact(old.text) === old.text;
@@ -28,7 +21,7 @@ export async function editElement(ref, word, label) {
   input.value = wasCompact ? indented(old.text) : old.text;
   const asJSON = el('input', { type: 'checkbox', checked: json });
   return submit(ref.type === 'zset' ? 'Edit score' : 'Edit value', [
-    subject(word, label), el('label', null, ref.type === 'zset' ? 'Score' : 'Value', input),
+    subject(ref, word, label), el('label', null, ref.type === 'zset' ? 'Score' : 'Value', input),
     json && el('label', { class: 'check' }, asJSON, wasCompact ? 'Validate as JSON, and save it without indentation, as it was stored' : 'Validate as JSON'),
     el('p', { class: 'soft small' }, old.escaped && 'The value is not plain text, so it is quoted, with escapes such as \\xff. ', 'The TTL is kept.'),
   ], { text: 'Save' }, () => {
@@ -57,24 +50,24 @@ export function elementFields(type, rows) {
 
 export function addElement(ref, word) {
   const fields = elementFields(ref.type, 5);
-  return submit(ref.type === 'list' ? 'Append element' : 'Add ' + elementNames[ref.type], [subject(word), fields.labels], { text: 'Add' }, () => {
+  return submit(ref.type === 'list' ? 'Append element' : 'Add ' + elementNames[ref.type], [subject(ref, word), fields.labels], { text: 'Add' }, () => {
     const { name, text } = fields.read();
     return api('edit', { ...ref, op: 'add', name: base64(name), text });
   });
 }
 
 export async function removeElement(ref, word, label) {
-  const old = await load(ref);
+  const old = await load('element', ref);
   return !old || submit(`Remove this ${elementNames[ref.type]}?`, [
-    subject(word, label), (ref.type === 'hash' || ref.type === 'list') && el('pre', null, old.text.slice(0, 2000)), el('p', null, 'This cannot be undone.'),
+    subject(ref, word, label), (ref.type === 'hash' || ref.type === 'list') && el('pre', null, old.text.slice(0, 2000)), el('p', null, 'This cannot be undone.'),
   ], { text: 'Remove', danger: true }, () => api('edit', { ...ref, op: 'remove', version: old.version }));
 }
 
 const units = { seconds: 1, minutes: 60, hours: 3600, days: 86400 };
 
-// optionalTTL returns the fields for the TTL of new keys. seconds returns 0 if they are empty.
-export function optionalTTL() {
-  const amount = el('input', { type: 'number', name: 'ttl', min: 0, step: 'any', placeholder: 'never' });
+// optionalTTL returns the fields for a TTL. seconds returns 0 if they are empty.
+export function optionalTTL(placeholder = 'never') {
+  const amount = el('input', { type: 'number', name: 'ttl', min: 0, step: 'any', placeholder });
   const unit = el('select', { 'aria-label': 'Unit' }, Object.keys(units).map((name) => el('option', null, name)));
   return {
     node: el('label', null, 'Expire in', el('span', { class: 'row' }, amount, unit)),
@@ -86,19 +79,21 @@ export function optionalTTL() {
   };
 }
 
-export function editTTL(ref, value) {
-  const amount = el('input', { type: 'number', min: 1, step: 'any', value: value.ttl < 0 ? 1 : Math.ceil(value.ttl / 1000), 'aria-label': 'TTL' });
-  const unit = el('select', { 'aria-label': 'Unit' }, Object.keys(units).map((name) => el('option', { selected: name === (value.ttl < 0 ? 'hours' : 'seconds') }, name)));
-  const never = el('input', { type: 'checkbox', onchange: () => { amount.disabled = unit.disabled = never.checked; } });
+// editTTL starts with an empty field, because a remaining time would be too long when it is saved.
+export async function editTTL(ref) {
+  const value = await load('value', { key: ref.key, db: ref.db });
+  if (!value) return true;
+  const { deadline } = withDeadline(value);
+  const ttl = optionalTTL('unchanged');
+  const never = el('input', { type: 'checkbox', onchange: () => { for (const field of ttl.node.querySelectorAll('input, select')) field.disabled = never.checked; } });
   return submit('Change TTL', [
-    subject(value.word), el('p', { class: 'soft' }, value.ttl < 0 ? 'The key never expires.' : `The key expires in ${seconds(value.ttl / 1000)}.`),
-    el('div', { class: 'row' }, 'Expire in', amount, unit), el('label', { class: 'check' }, never, 'Never expire'),
+    subject(ref, value.word), el('p', { class: 'soft' }, deadline === null ? 'The key never expires.' : ['The key expires in ', countdown(deadline), '.']),
+    ttl.node, el('label', { class: 'check' }, never, 'Never expire'),
   ], { text: 'Save' }, () => {
-    const ttl = Math.round(Number(amount.value) * units[unit.value]);
-    if (!never.checked && !(ttl >= 1)) throw new Error('The TTL must be at least one second.');
-    return api('edit', { ...ref, op: 'expire', seconds: never.checked ? -1 : ttl, expireAt: value.expireAt });
+    const seconds = never.checked ? -1 : ttl.seconds();
+    return seconds === 0 || api('edit', { ...ref, op: 'expire', seconds, expireAt: value.expireAt });
   });
 }
 
-export const deleteKey = (ref, word) => submit('Delete this key?', [subject(word), el('p', null, `The key is deleted from database ${ref.db}. This cannot be undone.`)],
+export const deleteKey = (ref, word) => submit('Delete this key?', [subject(ref, word), el('p', null, 'This cannot be undone.')],
   { text: 'Delete', danger: true }, () => api('edit', { ...ref, op: 'delete' }));

@@ -34,6 +34,4 @@ export function seconds(s) {
   return s < 172800 ? whole.format(s / 3600) + ' h' : whole.format(s / 86400) + ' days';
 }
 
-export const clock = (ms) => new Date(ms).toLocaleTimeString('en-GB');
-export const dateTime = (time) => `${new Date(time).toLocaleDateString('en-GB', { day: 'numeric', month: 'short' })} ${clock(time)}`;
 export const many = (n, one, more) => `${count(n)} ${n === 1 ? one : more}`;

@@ -1,34 +1,25 @@
 // Jobs that change the cluster. Each job shows its plan first, and runs only after confirmation.
 
 import { api } from './api.js';
-import { ask, el, show, submit } from './dom.js';
+import { ask, el, show, submit, waitFor } from './dom.js';
 import { count, many } from './format.js';
+import { inLocalTime, localISO } from './time.js';
 
 const states = { running: 'Running', done: 'Done', failed: 'Failed', stopped: 'Stopped' };
 const verbs = { delete: 'Delete keys', export: 'Download', import: 'Import', restore: 'Restore' };
-const started = new Set(); // IDs of the jobs that this page has started
 const dismissed = new Set();
 
 // propose plans a job, shows the plan, and starts the job if the user confirms.
-async function propose(request, waitText) {
-  const wait = ask('Planning', el('p', { class: 'soft' }, waitText ?? 'Querying the nodes. Nothing changes yet.'), [{ text: 'Close' }]);
-  let closed = false;
-  wait.then(() => { closed = true; });
-  let job;
-  try {
-    job = await api('plan', request);
-  } catch (error) {
-    if (!closed) await ask('Planning failed', el('p', { class: 'error' }, error.message), [{ text: 'Close', main: true }]);
-    return;
-  }
-  if (closed) return;
+async function propose(request, waitText = 'Querying the nodes. Nothing changes yet.') {
+  const job = await waitFor(waitText, 'Planning failed', api('plan', request));
+  if (!job) return;
+  const plan = el('pre', null, inLocalTime(job.plan));
   if (job.idle) {
-    await ask(job.title, [el('p', null, 'There is nothing to do.'), el('pre', null, job.plan)], [{ text: 'Close', main: true }]);
+    await ask(job.title, [el('p', null, 'There is nothing to do.'), plan], [{ text: 'Close', main: true }]);
     return;
   }
-  await submit(job.title, [el('pre', null, job.plan), job.warning && el('p', { class: 'caution' }, job.warning)], { text: verbs[job.kind] ?? 'Start', danger: !!job.warning }, async () => {
+  await submit(job.title, [plan, job.warning && el('p', { class: 'caution' }, job.warning)], { text: verbs[job.kind] ?? 'Start', danger: !!job.warning }, async () => {
     await api('start', { id: job.id });
-    started.add(job.id);
     if (job.file) el('a', { href: 'api/download/' + job.id, download: job.file }).click();
   });
 }
@@ -43,7 +34,7 @@ export async function planRebalance() {
 }
 
 export async function planBackup() {
-  const name = el('input', { value: 'by-hand-' + new Date().toISOString().slice(0, 16).replace(/[T:]/g, '-'), spellcheck: 'false' });
+  const name = el('input', { value: 'by-hand-' + localISO(Date.now()).slice(0, 16).replace(/[T:]/g, '-'), spellcheck: 'false' });
   const go = await ask('Back up', [el('p', { class: 'soft' }, 'Creates a backup of the current state that can be restored by name.'), el('label', null, 'Name', name)],
     [{ text: 'Cancel' }, { text: 'Continue', value: true, main: true }]);
   if (go) await propose({ kind: 'backup', name: name.value });
@@ -64,14 +55,17 @@ export const planDrain = (node) => propose({ kind: 'drain', by: 'keys', node });
 export const planFailover = (node) => propose({ kind: 'failover', node });
 
 // jobList returns a function that shows the latest job of the given kinds for each cluster state.
-// It calls ended once for each job of the watched kinds that this page has started, when it ends.
+// It calls ended after a job of the watched kinds has ended.
 export function jobList(into, kinds, ended, watched = kinds) {
+  let known; // the IDs of the ended jobs in the previous state
   return (state) => {
     const jobs = state.jobs.filter((job) => kinds.includes(job.kind));
     const shown = jobs.filter((job, i) => job.state === 'running' || (i === 0 && !dismissed.has(job.id)));
     show(into, shown.map(jobCard));
     into.hidden = shown.length === 0;
-    if (ended) for (const job of state.jobs) if (watched.includes(job.kind) && job.state !== 'running' && started.delete(job.id)) ended(job);
+    const ids = new Set(state.jobs.filter((job) => watched.includes(job.kind) && job.state !== 'running').map((job) => job.id));
+    if (known && !ids.isSubsetOf(known)) ended?.();
+    known = ids;
   };
 }
 
@@ -85,5 +79,5 @@ function jobCard(job) {
     job.total > 0 && job.state !== 'done' && el('progress', { value: job.done, max: job.total, 'aria-label': 'Progress' }),
     job.kind === 'import' && job.state === 'running' && el('p', { class: 'soft small' }, count(job.done), job.total ? ` of ${count(job.total)} records sent` : ' records checked'),
     job.skipped > 0 && el('p', { class: 'pending' }, `${many(job.skipped, 'record was', 'records were')} left out.`),
-    job.lines.length > 0 && el('pre', null, job.lines.join('\n')));
+    job.lines.length > 0 && el('pre', null, inLocalTime(job.lines.join('\n'))));
 }

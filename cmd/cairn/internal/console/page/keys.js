@@ -2,47 +2,43 @@
 
 import { api, docs } from './api.js';
 import { createKey } from './create.js';
-import { el, plain, show } from './dom.js';
-import { bytes, count, many, seconds } from './format.js';
+import { databaseField, el, plain, show } from './dom.js';
+import { bytes, count, many } from './format.js';
 import { jobList, planDelete, planExport } from './jobs.js';
+import { latest } from './requests.js';
+import { countdown, withDeadline } from './time.js';
 import { Tree } from './tree.js';
 import { typeLabel, types } from './types.js';
-import { closeValue, openValue } from './value.js';
+import { closeValue, openValue, reloadValue } from './value.js';
 
 const pageSize = 60; // keys per page
 
 let parts;
-let search = { keys: [], scanned: 0, next: null, run: 0, busy: false };
-let chosen = null;
+let search; // the query whose results are listed, and those results
+let chosen = null; // the key in the value panel, which is always in the database of the search
 let total = null;
 let tree;
 let showJobs;
+const startScan = latest();
 
 export function open(section) {
-  if (parts) return;
-  parts = { tree: el('div', { class: 'card' }), jobs: el('div', { class: 'column', hidden: true }), found: el('div', { class: 'card' }), value: el('div', { class: 'card value' }) };
+  if (parts) return refresh(); // other views change keys too
+  parts = { tree: el('div', { class: 'card' }), jobs: el('div', { class: 'column', hidden: true }), found: el('div', { class: 'card' }), value: el('div', { class: 'card value', tabindex: -1, role: 'region', 'aria-label': 'Value' }) };
   parts.form = el('form', { class: 'card find' },
-    el('label', { class: 'grow' }, 'Key name', el('input', { name: 'pattern', class: 'mono', placeholder: 'Any part of a name, or user:*', ...plain })),
+    el('label', { class: 'grow' }, 'Key name', el('input', { name: 'pattern', class: 'mono', placeholder: 'A prefix such as user:, or a pattern such as *cart*', ...plain })),
     el('label', null, 'Type', el('select', { name: 'type' }, el('option', { value: '' }, 'any'), [...types.keys()].map((t) => el('option', { value: t }, typeLabel(t))))),
-    el('label', null, 'Database', el('input', { name: 'db', type: 'number', min: 0, max: 127, value: 0 })),
+    databaseField((db) => { if (db !== search.db) begin(); }),
     el('button', { class: 'main' }, 'Search'), parts.largest = el('button', { type: 'button', hidden: true, onclick: largest }, 'Largest keys'),
     el('button', { type: 'button', onclick: create }, 'New key'));
   parts.form.onsubmit = (event) => { event.preventDefault(); begin(); };
+  parts.value.onkeydown = (event) => { if (event.key === 'Escape') parts.found.querySelector('[aria-selected=true] button')?.focus(); };
   tree = new Tree(parts.tree, (pattern) => {
-    parts.form.elements.pattern.value = pattern;
     parts.form.elements.type.value = '';
-    parts.form.elements.db.value = tree.db;
-    begin();
+    searchFor(pattern);
   });
-  showJobs = jobList(parts.jobs, ['delete', 'export'], () => {
-    closeValue(parts.value);
-    tree.load(tree.db);
-    begin();
-  }, ['delete', 'import']);
+  showJobs = jobList(parts.jobs, ['delete', 'export'], refresh, ['delete', 'import', 'restore']);
   section.replaceChildren(parts.tree, parts.form, parts.jobs, el('div', { class: 'browse' }, parts.found, parts.value));
-  closeValue(parts.value);
   docs().then((all) => { parts.largest.hidden = !all.some((d) => d.name === 'MEMORY BIGKEYS'); }).catch(() => {}); // the command line view reports the error
-  tree.load(0);
   begin();
 }
 
@@ -51,77 +47,104 @@ export function update(section, state) {
   total = state.report?.keys ?? null;
 }
 
+// list replaces the list with the results of a query, of which it loads at least goal.
+function list(query, goal = pageSize) {
+  const switched = query.db !== search?.db;
+  search = { query, db: query.db, keys: [], scanned: 0, denied: 0, next: null };
+  if (switched) {
+    chosen = null;
+    closeValue(parts.value);
+    tree.load(query.db);
+  }
+  more(goal);
+}
+
+function database() {
+  const { db } = parts.form.elements;
+  if (!db.validity.valid) db.value = search.db;
+  return db.valueAsNumber;
+}
+
 function begin() {
-  const { pattern, type, db } = parts.form.elements;
-  search = { run: search.run + 1, pattern: pattern.value, type: type.value, db: Number(db.value), keys: [], scanned: 0, next: null, busy: false, failure: '' };
-  if (search.db !== tree.db) tree.load(search.db);
-  more();
+  const { pattern, type } = parts.form.elements;
+  list({ pattern: pattern.value, type: type.value, db: database() });
+}
+
+function searchFor(pattern) {
+  parts.form.elements.pattern.value = pattern;
+  begin();
+}
+
+const largest = () => list({ largest: true, db: database() });
+
+// refresh reads everything that the view shows again.
+function refresh() {
+  tree.load(search.db);
+  list(search.query, Math.max(pageSize, search.keys.length));
+  reloadValue();
 }
 
 // create lists a new key first, even if it does not match the search, and opens it.
 async function create() {
-  if (Number(parts.form.elements.db.value) !== search.db) begin();
-  const key = await createKey(search.db);
-  if (!key) return;
+  const db = database();
+  const created = await createKey(db);
+  if (!created || db !== search.db) return;
+  const key = withDeadline(created);
   search.keys = [key, ...search.keys.filter((other) => other.key !== key.key)];
-  tree.load(search.db);
+  tree.load(db);
   await choose(key);
 }
 
-// largest shows the largest keys of all primaries.
-async function largest() {
-  search = { run: search.run + 1, db: Number(parts.form.elements.db.value), keys: [], scanned: 0, next: null, busy: true, failure: '' };
-  const now = search;
-  draw();
-  try {
-    now.keys = (await api('largest', { db: now.db })).keys;
-  } catch (error) {
-    now.failure = error.message;
-  }
-  now.busy = false;
-  if (now === search) draw();
-}
-
-async function more() {
-  const now = search;
-  const goal = now.keys.length + pageSize;
-  now.busy = true;
-  now.failure = '';
+// more continues the search until it has listed goal keys.
+async function more(goal) {
+  const signal = startScan();
+  Object.assign(search, { busy: true, stopped: false, failure: '' });
   draw();
   try {
     do {
-      const part = await api('keys', { pattern: now.pattern, type: now.type, db: now.db, from: now.next });
-      now.keys.push(...part.keys);
-      now.scanned += part.looked;
-      now.next = part.next;
-      if (now !== search) return;
+      const part = await api(search.query.largest ? 'largest' : 'keys', { ...search.query, from: search.next }, signal);
+      if (signal.aborted) return;
+      const listed = new Set(search.keys.map((k) => k.key));
+      search.keys.push(...part.keys.filter((k) => !listed.has(k.key)).map(withDeadline));
+      Object.assign(search, { scanned: search.scanned + part.looked, denied: search.denied + part.denied, next: part.next, anywhere: part.anywhere });
       draw();
-    } while (now.busy && now.next && now.keys.length < goal);
+    } while (!search.stopped && search.next && search.keys.length < goal);
   } catch (error) {
-    now.failure = error.message;
+    if (signal.aborted) return;
+    search.failure = error.message;
   }
-  now.busy = false;
-  if (now === search) draw();
+  search.busy = false;
+  draw();
 }
 
 function draw() {
-  const { keys, scanned, next, busy, failure, pattern, type, db } = search;
+  const { keys, scanned, denied, next, busy, failure, anywhere, query: { pattern, type, db } } = search;
   // Bulk actions select keys by pattern alone, so they are offered only if the list has no other
   // filter.
   const bulk = pattern !== undefined && !type && keys.length > 0;
   const seen = next && total ? ` Scanned about ${count(Math.min(scanned, total))} of ${count(total)}.` : '';
   show(parts.found,
-    el('div', { class: 'head' }, el('h2', null, keys.length || !busy ? many(keys.length, 'key', 'keys') + (next ? ' so far' : '') : 'Scanning …'), el('span', { class: 'soft small' }, seen),
-      el('span', { class: 'push' }, busy ? el('button', { class: 'tiny', onclick: () => { search.busy = false; } }, 'Stop') : next && el('button', { class: 'tiny', onclick: more }, 'Scan more'))),
-    bulk && el('div', { class: 'tools' }, el('button', { class: 'tiny', onclick: () => planExport(pattern, db) }, pattern ? 'Export matches …' : 'Export all …'),
-      pattern !== '' && el('button', { class: 'tiny danger', onclick: () => planDelete(pattern, db) }, 'Delete matches …')),
-    failure && el('p', { class: 'error' }, failure),
-    keys.length === 0 && !busy && !failure && el('p', { class: 'soft' }, next ? 'None yet.' : 'No matching keys.'),
+    el('div', { class: 'head' }, el('h2', null, heading()), el('span', { class: 'soft small' }, seen),
+      el('span', { class: 'push' }, busy ? el('button', { class: 'tiny', onclick: () => { search.stopped = true; } }, 'Stop') : next && el('button', { class: 'tiny', onclick: () => more(keys.length + pageSize) }, 'Scan more'))),
+    el('div', { class: 'tools', hidden: !bulk && !anywhere },
+      anywhere && el('button', { class: 'tiny', title: anywhere, onclick: () => searchFor(anywhere) }, 'Match anywhere in the name'),
+      bulk && el('button', { class: 'tiny', onclick: () => planExport(pattern, db) }, pattern ? 'Export matches …' : 'Export all …'),
+      bulk && pattern !== '' && el('button', { class: 'tiny danger', onclick: () => planDelete(pattern, db) }, 'Delete matches …')),
+    el('div', null, // the table keeps its position, and so its focus
+      failure && el('p', { class: 'error', role: 'alert' }, failure),
+      denied > 0 && el('p', { class: 'soft' }, `You may not read ${many(denied, 'further key', 'further keys')}.`),
+      keys.length === 0 && !busy && !failure && el('p', { class: 'soft' }, next ? 'None yet.' : 'No matching keys.')),
     keys.length > 0 && el('div', { class: 'found' }, el('table', null,
       el('thead', null, el('tr', null, el('th', null, 'Key'), el('th', null, 'Type'), el('th', { class: 'n extra' }, 'Expires'), el('th', { class: 'n' }, el('button', { class: 'plain', onclick: sort, title: 'Sort by size, largest first' }, 'Size')))),
       el('tbody', null, keys.map((k) => el('tr', { 'aria-selected': String(chosen?.key === k.key) },
         el('td', { class: 'key' }, el('button', { class: 'plain', title: k.word, onclick: () => choose(k) }, k.word)),
-        el('td', null, el('span', { class: 'type' }, typeLabel(k.type) || '?')), el('td', { class: 'n extra' }, k.ttl < 0 ? el('span', { class: 'soft' }, 'never') : seconds(k.ttl / 1000)), el('td', { class: 'n' }, bytes(k.size))))))));
+        el('td', null, el('span', { class: 'type' }, typeLabel(k.type) || '?')), el('td', { class: 'n extra' }, k.deadline === null ? el('span', { class: 'soft' }, 'never') : countdown(k.deadline)), el('td', { class: 'n' }, bytes(k.size))))))));
+}
+
+function heading() {
+  const { keys, next, busy, failure } = search;
+  if (keys.length === 0 && (busy || failure)) return busy ? 'Scanning …' : 'The search failed';
+  return many(keys.length, 'key', 'keys') + (next ? ' so far' : '');
 }
 
 function sort() {
@@ -129,14 +152,19 @@ function sort() {
   draw();
 }
 
-async function choose(key) {
-  const now = search;
-  chosen = key;
+// choose opens a key. Its row may be replaced meanwhile, by a refresh or by a rename.
+async function choose(row) {
+  const { db } = search;
+  const key = chosen = { ...row };
+  let listedAs = key.key;
   draw();
-  await openValue(parts.value, key, now.db, (page) => {
-    if (page) Object.assign(key, { type: page.type, ttl: page.ttl, size: page.size });
-    else now.keys = now.keys.filter((other) => other !== key);
+  parts.value.focus({ preventScroll: true });
+  await openValue(parts.value, key, db, (page) => {
+    if (db !== search.db) return;
+    if (page) Object.assign(key, { type: page.type, deadline: page.deadline, size: page.size });
+    search.keys = search.keys.flatMap((k) => (k.key !== listedAs ? k : page ? { ...key } : []));
+    listedAs = key.key;
     draw();
   });
-  if (parts.value.getBoundingClientRect().top > innerHeight - 120) parts.value.scrollIntoView();
+  if (key === chosen && parts.value.getBoundingClientRect().top > innerHeight - 120) parts.value.scrollIntoView();
 }

@@ -2,10 +2,11 @@
 
 import { api } from './api.js';
 import { ask, el, show } from './dom.js';
-import { bytes, clock, count, micros, seconds, short } from './format.js';
+import { bytes, count, micros, seconds, short } from './format.js';
 import { planDrain, planFailover } from './jobs.js';
 import { nodesOf } from './shards.js';
 import { activityOf, healthOf, lastScrubOf, repairRows } from './storage.js';
+import { clock } from './time.js';
 
 const fact = (name, value) => el('div', null, el('dt', null, name), el('dd', null, value));
 
@@ -57,7 +58,7 @@ async function measure(button, address) {
     const [answer] = await api('command', { line: `HOTKEYS START METRICS 2 CPU NET DURATION ${measureFor}`, node: address, confirmed: true });
     if (!answer.text.startsWith('OK')) throw new Error(answer.text);
     await new Promise((done) => { setTimeout(done, measureFor * 1000 + 500); });
-    await showDetails(button.closest('.details'), address);
+    if (button.isConnected) await showDetails(button.closest('.details'), address);
   } catch (error) {
     button.textContent = error.message;
   }

@@ -1,8 +1,9 @@
 // The pub/sub view: the live messages of one subscription, and a form to publish.
 
 import { api, stream, Unauthorized } from './api.js';
-import { el, plain, show } from './dom.js';
-import { bytes, clock, count, many } from './format.js';
+import { el, linesField, plain, show } from './dom.js';
+import { bytes, count, many } from './format.js';
+import { clock } from './time.js';
 
 const maxRows = 500;
 const retryDelay = 1000;
@@ -14,6 +15,7 @@ let pending = []; // messages and notes that are not shown yet, oldest first
 let received = 0;
 let paused = false;
 let alone = true;
+let publishing = Promise.resolve(); // the last message sent, which the next one must not overtake
 
 export function open(section) {
   if (parts) return;
@@ -37,7 +39,7 @@ export function open(section) {
   parts.publish = el('form', { class: 'card find', onsubmit: submitting(publish) },
     el('label', null, 'Publish to', el('select', { name: 'kind' }, el('option', { value: 'channel' }, 'Channel'), el('option', { value: 'shard' }, 'Shard channel'))),
     el('label', { class: 'short' }, 'Name', el('input', { ...plain, name: 'channel', class: 'mono', required: true })),
-    el('label', { class: 'grow' }, 'Message', el('input', { ...plain, name: 'message', class: 'mono' })),
+    el('label', { class: 'grow' }, 'Message', linesField({ name: 'message', required: true })),
     el('button', null, 'Publish'), parts.outcome);
   section.replaceChildren(el('h1', null, 'Pub/sub'), parts.subscribe,
     el('div', { class: 'card' },
@@ -78,6 +80,7 @@ async function subscribe() {
     let live = false;
     try {
       for await (const batch of stream('subscribe', { kind: kind.value, names: names.value }, signal)) {
+        if (signal.aborted) return;
         if (!live) setStatus('', 'Subscribed');
         established = live = true;
         receive(batch);
@@ -135,9 +138,15 @@ function applyFilter(item) {
   return item;
 }
 
-async function publish() {
+// publish takes the message out of its field, so that it is sent once. An error puts it back.
+function publish() {
   const { kind, channel, message } = parts.publish.elements;
-  show(parts.outcome, await api('publish', { shard: kind.value === 'shard', channel: channel.value, text: message.value }).then(
-    ({ receivers }) => el('span', { class: 'soft small' }, `Published at ${clock(Date.now())} to ${many(receivers, 'subscriber', 'subscribers')}${alone ? '' : ', not counting those on other nodes'}.`),
-    (error) => el('span', { class: 'error' }, error.message)));
+  const request = { shard: kind.value === 'shard', channel: channel.value, text: message.value };
+  message.value = '';
+  publishing = publishing.then(() => api('publish', request)).then(
+    ({ receivers }) => show(parts.outcome, el('span', { class: 'soft small' }, `Published at ${clock(Date.now())} to ${many(receivers, 'subscriber', 'subscribers')}${alone ? '' : ', not counting those on other nodes'}.`)),
+    (error) => {
+      message.value ||= request.text;
+      show(parts.outcome, el('span', { class: 'error' }, error.message));
+    });
 }

@@ -1,43 +1,53 @@
 // The search view: the indexes of a database, and the results of a query on one of them.
 
 import { api } from './api.js';
-import { el, plain, show } from './dom.js';
+import { databaseField, el, plain, show } from './dom.js';
 import { count, many, micros } from './format.js';
+import { latest, Poller } from './requests.js';
 import { cell } from './value.js';
 
-const every = 5000;
-
 let parts;
-let asked = 0;
-let runs = 0; // identifies the latest query, so that a slower, earlier one is not shown
-
-const database = () => Number(parts.form.elements.db.value);
+let db = 0;
+let shown = null; // the query whose results are shown
+const startQuery = latest();
+const indexList = new Poller(5000, list);
 
 export function open(section) {
-  asked = 0;
-  if (parts) return;
+  if (!parts) build(section);
+  indexList.now();
+  if (shown) run(shown);
+}
+
+function build(section) {
   parts = { indexes: el('div', { class: 'card' }), results: el('div', { class: 'card', hidden: true }) };
   parts.form = el('form', { class: 'card find' },
     el('label', null, 'Index', el('select', { name: 'index' })),
     el('label', { class: 'grow' }, 'Query', el('input', { name: 'query', class: 'mono', placeholder: 'words @tag:{a|b} @number:[1 10], or * for all', ...plain })),
-    el('label', null, 'Database', el('input', { name: 'db', type: 'number', min: 0, max: 127, value: 0, onchange: list })),
+    databaseField(switchTo),
     el('button', { class: 'main' }, 'Run query'));
   parts.form.onsubmit = (event) => {
     event.preventDefault();
     const { index, query } = parts.form.elements;
-    run({ index: index.value, query: query.value.trim() || '*', db: database(), offset: 0 });
+    run({ index: index.value, query: query.value.trim() || '*', db, offset: 0 });
   };
   section.replaceChildren(el('h1', null, 'Search'), parts.indexes, parts.form, parts.results);
 }
 
-export function update() {
-  if (Date.now() - asked >= every) list();
+export const update = () => indexList.tick();
+
+function switchTo(number) {
+  if (number === db) return;
+  [db, shown] = [number, null];
+  startQuery();
+  parts.results.hidden = parts.form.querySelector('button').disabled = true;
+  show(parts.form.elements.index);
+  show(parts.indexes, el('p', { class: 'soft' }, 'Loading …'));
+  indexList.now();
 }
 
-async function list() {
-  asked = Date.now();
+async function list(signal) {
   try {
-    const { indexes, total } = await api('indexes', { db: database() });
+    const { indexes, total } = await api('indexes', { db }, signal);
     const menu = parts.form.elements.index;
     const chosen = menu.value;
     show(menu, indexes.map((x) => el('option', { value: x.name }, x.label)));
@@ -46,7 +56,7 @@ async function list() {
     show(parts.indexes, total === 0 ? el('p', { class: 'soft' }, 'This database has no index. Create one with FT.CREATE.') : indexTable(indexes),
       total > indexes.length && el('p', { class: 'soft' }, `The first ${indexes.length} of ${count(total)} indexes are shown.`));
   } catch (error) {
-    show(parts.indexes, el('h2', null, 'The indexes cannot be listed'), el('p', { class: 'error' }, error.message));
+    if (!signal.aborted) show(parts.indexes, el('h2', null, 'The indexes cannot be listed'), el('p', { class: 'error' }, error.message));
   }
 }
 
@@ -64,11 +74,12 @@ function indexTable(indexes) {
 }
 
 async function run(request) {
-  const id = ++runs;
-  const content = await api('search', request).then(
+  const signal = startQuery();
+  shown = request;
+  const content = await api('search', request, signal).then(
     (page) => results(request, page),
     (error) => el('p', { class: 'error', role: 'alert' }, error.message));
-  if (id !== runs) return;
+  if (signal.aborted) return;
   parts.results.hidden = false;
   show(parts.results, content);
 }

@@ -5,15 +5,14 @@ import { api } from './api.js';
 import { timeAxis, timeTicks } from './axis.js';
 import { el, show, svg } from './dom.js';
 import { many } from './format.js';
+import { localISO, maxDate } from './time.js';
 
 const [width, height] = [600, 200];
 const units = { d: 86_400_000, h: 3_600_000, min: 60_000, s: 1000, ms: 1 };
 const presets = { '5 min': 5 * units.min, '1 h': units.h, '1 day': units.d, '7 days': 7 * units.d, '30 days': 30 * units.d, All: 0 };
-const maxDate = Date.UTC(9999, 0); // larger timestamps are shown as numbers
 const maxDots = 60; // up to this many samples are marked individually
 
-const localTime = (ms) => (ms > maxDate ? '' : new Date(ms - new Date(ms).getTimezoneOffset() * units.min).toISOString().slice(0, 23));
-const timeText = ({ at, timestamp }) => localTime(at).replace('T', ' ').replace('.000', '') || timestamp;
+const timeText = ({ at, timestamp }) => localISO(at).replace('T', ' ').replace('.000', '') || timestamp;
 const rounded = (n, digits) => Number(n.toPrecision(digits));
 
 function duration(ms) {
@@ -56,8 +55,8 @@ export class SeriesChart {
     this.points = data.points.map(([at, value, low = value, high = value]) => (
       { at: Number(at), timestamp: at, text: value, value: Number(value), low: Number(low), high: Number(high), finite: [value, low, high].map(Number).every(Number.isFinite) }));
     if (!this.points.some((p) => p.finite)) return show(this.plot, el('p', { class: 'soft' }, this.points.length ? 'This range has no finite values.' : 'This range has no samples.'));
-    this.from.value = localTime(data.from).slice(0, 19);
-    this.to.value = localTime(data.to).slice(0, 19);
+    this.from.value = localISO(data.from).slice(0, 19);
+    this.to.value = localISO(data.to).slice(0, 19);
     this.draw();
   }
 

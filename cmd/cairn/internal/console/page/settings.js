@@ -3,29 +3,33 @@
 import { api } from './api.js';
 import { el, show } from './dom.js';
 import { many } from './format.js';
+import { Poller } from './requests.js';
 
-const every = 10_000;
 const maxNodesListed = 6;
 
 let parts;
-let asked = 0;
 let view;
+const poller = new Poller(10_000, load);
 
 export function open(section) {
-  asked = 0;
-  if (parts) return;
+  if (!parts) build(section);
+  poller.now();
+}
+
+function build(section) {
   parts = { summary: el('div'), table: el('div', { class: 'card', hidden: true }) };
   parts.filter = el('input', { type: 'search', class: 'push', placeholder: 'Find a setting', 'aria-label': 'Find a setting', oninput: () => view && draw() });
   section.replaceChildren(el('div', { class: 'row' }, el('h1', null, 'Settings'), parts.filter), parts.summary, parts.table);
 }
 
-export async function update() {
-  if (Date.now() - asked < every) return;
-  asked = Date.now();
+export const update = () => poller.tick();
+
+async function load(signal) {
   try {
-    view = await api('settings');
+    view = await api('settings', {}, signal);
     draw();
   } catch (error) {
+    if (signal.aborted) return;
     view = null;
     parts.table.hidden = true;
     show(parts.summary, el('div', { class: 'card' }, el('h2', null, 'The settings cannot be read'), el('p', { class: 'error' }, error.message)));

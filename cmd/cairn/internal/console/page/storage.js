@@ -1,6 +1,7 @@
 // Descriptions of a node's storage: its health, scrubs and repairs.
 
-import { dateTime, seconds } from './format.js';
+import { seconds } from './format.js';
+import { dateTime } from './time.js';
 
 const percent = (p) => (p?.total_bytes ? ` ${Math.floor((100 * p.read_bytes) / p.total_bytes)} %` : '');
 

@@ -6,15 +6,18 @@ import { renameKey } from './create.js';
 import { DocumentTree } from './document.js';
 import { el, show } from './dom.js';
 import { addElement, deleteKey, editElement, editTTL, removeElement } from './edit.js';
-import { bytes, many, seconds } from './format.js';
+import { bytes, many } from './format.js';
 import { isJSON, pieces } from './json.js';
+import { latest } from './requests.js';
 import { SeriesChart } from './series.js';
+import { countdown, localISO, withDeadline } from './time.js';
 import { typeLabel } from './types.js';
 
 const maxFormatted = 256 << 10; // bytes of JSON; larger values are shown page by page
 const widgets = { 'ReJSON-RL': DocumentTree, 'TSDB-TYPE': SeriesChart }; // by type
 let current = null; // the key in the panel
 let raw = false;
+const startLoad = latest();
 
 export const formatted = (text) => pieces(text).map(([piece, kind]) => (kind ? el('span', { class: 'json-' + kind }, piece) : piece));
 
@@ -45,6 +48,7 @@ function properties(facts) {
 
 export function closeValue(panel) {
   current = null;
+  startLoad();
   panel.replaceChildren(el('p', { class: 'soft' }, 'Choose a key to see its value.'));
 }
 
@@ -52,22 +56,35 @@ export function closeValue(panel) {
 // loaded one, and with null if the key has been deleted.
 export async function openValue(panel, key, db, changed) {
   const view = current = { panel, key, db, changed, pages: [], head: el('div'), slot: el('div'), body: el('div') };
+  panel.replaceChildren(el('p', { class: 'soft' }, `Loading ${key.word} …`)); // the buttons were another key's
   await load(view, '');
 }
 
+export const reloadValue = () => current && load(current, '');
+
 async function load(view, from) {
+  if (view !== current) return;
   const { key, db, panel } = view;
+  const signal = startLoad();
   try {
-    const page = await api('value', { key: key.key, db, from });
+    const page = withDeadline(await api('value', { key: key.key, db, from }, signal));
+    if (page.type === 'TSDB-TYPE') addLocalTimes(page);
     if (!from) await completeJSON(page, { key: key.key, db, type: page.type });
     if (!from) await loadWidget(view, page.type);
+    if (signal.aborted) return;
     view.pages = from ? [...view.pages, page] : [page];
     if (!from) view.changed(page);
-    if (view === current) draw(view);
+    draw(view);
   } catch (error) {
+    if (signal.aborted) return;
     if (error.status === 404) view.changed(null);
-    if (view === current) panel.replaceChildren(el('h2', null, key.word), el('p', { class: 'error' }, error.message));
+    panel.replaceChildren(el('h2', null, key.word), el('p', { class: 'error' }, error.message));
   }
+}
+
+function addLocalTimes({ columns, rows }) {
+  columns.splice(1, 0, 'local time');
+  for (const row of rows) row.splice(1, 0, { text: localISO(Number(row[0].text)).replace('T', ' ') });
 }
 
 // loadWidget loads the tree or the chart. It keeps its state, such as the range, across reloads.
@@ -106,7 +123,7 @@ function draw(view) {
   };
   const remove = async () => {
     if (!await deleteKey(ref, word)) return;
-    closeValue(panel);
+    if (view === current) closeValue(panel);
     view.changed(null);
   };
   const unit = type === 'TSDB-TYPE' ? 'sample' : 'element';
@@ -117,14 +134,14 @@ function draw(view) {
   view.slot.hidden = documentText && !asTree;
   show(view.head,
     el('h2', null, word),
-    el('div', { class: 'facts soft small' }, el('span', { title: type }, typeLabel(type)),
+    el('div', { class: 'facts soft small' }, el('span', null, 'database ' + db), el('span', { title: type }, typeLabel(type)),
       first.length >= 0 && el('span', null, type === 'string' ? bytes(first.length) : many(first.length, unit, unit + 's')),
-      first.size >= 0 && el('span', null, bytes(first.size) + ' stored'), el('span', null, first.ttl < 0 ? 'never expires' : 'expires in ' + seconds(first.ttl / 1000)),
+      first.size >= 0 && el('span', null, bytes(first.size) + ' stored'), el('span', null, first.deadline === null ? 'never expires' : ['expires in ', countdown(first.deadline)]),
       first.command && el('button', { class: 'plain', onclick: () => suggest(first.command, db) }, 'Use in a command')),
     el('div', { class: 'tools' },
       type === 'string' && action('Edit', () => editElement(ref, word)),
       ['hash', 'list', 'set', 'zset', 'stream', 'TSDB-TYPE'].includes(type) && action('Add', () => addElement(ref, word)),
-      action('Rename', rename), action('TTL', () => editTTL(ref, first)), action('Reload', () => true),
+      action('Rename', rename), action('TTL', () => editTTL(ref)), action('Reload', () => true),
       documentText && el('button', { class: 'tiny', onclick: () => { view.asText = asTree; draw(view); } }, asTree ? 'Show text' : 'Show tree'),
       hasJSON && el('button', { class: 'tiny', onclick: () => { raw = !raw; draw(view); } }, raw ? 'Format JSON' : 'Show raw'),
       el('button', { class: 'tiny danger push', onclick: remove }, 'Delete')));

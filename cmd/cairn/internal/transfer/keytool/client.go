@@ -46,12 +46,16 @@ type Client struct {
 
 // Open connects to the node or cluster at an endpoint.
 func Open(ctx context.Context, e wire.Endpoint) (*Client, error) {
-	c := &Client{Wait: time.Minute, seed: e.Addr, dial: remote.Prepared(e.Dial, prepare), exactKeys: defaultExactKeys, known: []string{e.Addr}}
+	c := newClient(e)
 	if err := c.refresh(ctx); err != nil {
 		c.Close()
 		return nil, err
 	}
 	return c, nil
+}
+
+func newClient(e wire.Endpoint) *Client {
+	return &Client{Wait: time.Minute, seed: e.Addr, dial: remote.Prepared(e.Dial, prepare), exactKeys: defaultExactKeys, known: []string{e.Addr}}
 }
 
 // Close closes the connections. No operation may be running.
