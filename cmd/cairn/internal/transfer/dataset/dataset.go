@@ -166,8 +166,8 @@ func readText(name string, in *bufio.Reader, o Options, fn func(*Record) error) 
 		return errors.New("an RDB file names its own keys: load it without --key")
 	case bytes.HasPrefix(head, []byte("PGCOPY\n\xff")):
 		return errors.New("the file is in the binary format of PostgreSQL's COPY: export the table as CSV or text")
-	case textfile.CheckStart(head) != nil:
-		return textfile.CheckStart(head)
+	case textfile.StartsWithNUL(head):
+		return textfile.ErrNUL
 	case o.Quoting != textfile.PostgresText && startOfMarkup.Match(head):
 		return errors.New("the file is XML or HTML: convert it to CSV or JSON")
 	case o.Reject != nil && o.Records == "" && (isJSON || mayBeJSON && strings.Contains(Ext(name), "json")) && isJSONLines(head):

@@ -138,7 +138,7 @@ func TestPostgresFiles(t *testing.T) {
 		"<p><b>\x01\n":         `{"column1":"<p><b>\u0001"}`,
 		"sep=;\n":              `{"column1":"sep=;"}`,
 		"1\t100\n2\t1":         "line 2: the last row may be truncated",
-		"abc\x00\n":            "the file is binary",
+		"abc\x00\n":            "the file is binary, corrupt",
 		"PGCOPY\n\xff\r\n\x00": "binary format of PostgreSQL",
 	} {
 		wantText(t, describe("", strings.NewReader(content), Options{Quoting: textfile.PostgresText, Header: NoHeader}, false), want)

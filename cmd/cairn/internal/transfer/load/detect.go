@@ -14,6 +14,7 @@ import (
 	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/dataset"
 	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/export/record"
 	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/mapping"
+	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/textfile"
 	"github.com/cairndb/cairn/engine/rdb"
 )
 
@@ -134,6 +135,8 @@ func openText(name string, in *bufio.Reader, left *LeftOut) (_ Records, isTable 
 		return (&exportFile{name: name, in: records, left: left}).each, records.IsTable(), nil
 	case err == nil:
 		return (&commandReader{name: name, in: text, left: left}).each, false, nil
+	case errors.Is(err, textfile.ErrNUL) && dataset.Ext(name) == ".rdb": // no encoding would help
+		return nil, false, nameFile(name, record.ErrNoHeader)
 	case text == nil, dataset.Ext(name) == ".rdb":
 		return nil, false, nameFile(name, err)
 	}

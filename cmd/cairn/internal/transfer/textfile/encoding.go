@@ -72,12 +72,12 @@ func (c Charset) Check(text string) error {
 	return fmt.Errorf("%s is not UTF-8: save the file as UTF-8, or pass --encoding with a name such as windows-1252 or windows-1250", Quote(text))
 }
 
-// CheckStart fails if the first line of a text has a NUL byte, as UTF-16 has in ASCII characters.
-func CheckStart(head []byte) error {
-	if line, _, _ := bytes.Cut(head, []byte{'\n'}); bytes.IndexByte(line, 0) < 0 {
-		return nil
-	}
-	return errNUL
-}
+// ErrNUL reports a file whose first line has a NUL byte, as UTF-16 has in ASCII characters.
+var ErrNUL = errors.New("line 1: found NUL bytes, so the file is binary, corrupt, or UTF-16 without a byte-order mark " +
+	"(for UTF-16, pass --encoding utf-16le or utf-16be)")
 
-var errNUL = errors.New("line 1: the file is binary, or UTF-16 without a byte-order mark: for UTF-16, pass --encoding utf-16le or utf-16be")
+// StartsWithNUL reports whether ErrNUL applies to the head of a file.
+func StartsWithNUL(head []byte) bool {
+	line, _, _ := bytes.Cut(head, []byte{'\n'})
+	return bytes.IndexByte(line, 0) >= 0
+}

@@ -44,8 +44,8 @@ func Open(in *bufio.Reader, syntax Syntax) (*Reader, *bufio.Reader, error) {
 	if err != nil && !errors.Is(err, io.EOF) {
 		return nil, nil, err
 	}
-	if err := textfile.CheckStart(head); err != nil {
-		return nil, nil, err
+	if textfile.StartsWithNUL(head) {
+		return nil, nil, textfile.ErrNUL
 	}
 	lines := headLines(head)
 	r := &Reader{Now: time.Now, lines: textfile.Lines{In: in, Limit: maxLine}}
