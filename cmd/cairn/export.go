@@ -125,7 +125,7 @@ func (c *exportCmd) options(out *output) (o export.Options, err error) {
 		c.Output = ""
 	}
 	o = export.Options{Match: c.Match, Databases: c.DB, Definitions: c.Indexes != "", Partial: c.Partial}
-	if o.Format, err = c.format(out); err != nil {
+	if o.Format, err = c.format(); err != nil {
 		return o, err
 	}
 	if o.Table, err = c.tableOptions(o.Format, c.toTerminal(out)); err != nil {

@@ -2,7 +2,6 @@ package main
 
 import (
 	"cmp"
-	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -24,43 +23,55 @@ type tableFlags struct {
 	Partial     bool     `group:"Table flags" help:"Succeed even if matching keys of other types are omitted."`
 }
 
-// exportFormats has the formats by name and by file extension.
-var exportFormats = map[string]record.Format{
-	"jsonl": record.JSONL, "ndjson": record.JSONL, "json": record.JSONL,
-	"csv":     record.CSV,
-	"parquet": record.Parquet,
+// formatsByExtension has the formats that Cairn writes, by name and by file extension.
+var formatsByExtension = map[string]string{
+	"jsonl": "jsonl", "ndjson": "jsonl", "csv": "csv", "parquet": "parquet", "parq": "parquet", "pq": "parquet", "rdb": "rdb",
 }
 
-// The extensions that suggest a format, but select none.
+// The extensions of the formats that Cairn does not write.
 var (
-	compressedExtensions = strings.Fields("gz zst bz2 xz zip")
-	foreignExtensions    = strings.Fields(`xlsx xlsm xlsb xls ods numbers tsv tab psv parq pq arrow feather ipc avro orc h5 pkl bson msgpack
-		rdb aof resp sql sqlite sqlite3 db duckdb dbf geojson xml html htm yaml yml toml md pdf docx tar tgz 7z rar gzip zstd lz4 br snappy`)
+	compressedExtensions = strings.Fields("gz gzip tgz z zst zstd bz bz2 xz lz lzma lzo lz4 br sz snappy zip 7z rar")
+	foreignExtensions    = strings.Fields(`json json5 xlsx xlsm xlsb xls ods numbers tsv tab psv arrow feather ipc avro orc h5 hdf5 pkl pickle
+		npy npz dta sav rds bson cbor msgpack pb aof resp sql sqlite sqlite3 db duckdb dbf geojson xml html htm yaml yml toml ini md pdf
+		doc docx rtf tar gpg pgp age`)
 )
 
-// format returns the format that the flags and the file's name select. If the name suggests another
-// format, an export of keys at most warns, because existing scripts depend on it.
-func (c *exportCmd) format(out *output) (record.Format, error) {
-	extension := strings.ToLower(strings.TrimPrefix(filepath.Ext(c.Output), "."))
-	explicit, named := exportFormats[strings.ToLower(c.Format)], exportFormats[extension]
-	format := cmp.Or(explicit, named, record.JSONL)
-	if c.Table {
-		format = cmp.Or(explicit, named, record.CSV)
+func extensionOf(path string) string {
+	return strings.ToLower(strings.TrimPrefix(filepath.Ext(path), "."))
+}
+
+// checkFileName fails if the name of the file of a flag suggests another format than the given one,
+// which is a value of formatsByExtension or "txt".
+func checkFileName(flag, path, format string) error {
+	extension := extensionOf(path)
+	switch named := formatsByExtension[extension]; {
+	case slices.Contains(compressedExtensions, extension):
+		return usageError("%s %s: the file is not compressed; name it .%s, and compress it afterwards", flag, path, format)
+	case named != "" && named != format, slices.Contains(foreignExtensions, extension):
+		return usageError("%s %s: the name contradicts the format, %s; name the file .%s", flag, path, format, format)
+	}
+	return nil
+}
+
+// format returns the format that the flags and the file's name select.
+func (c *exportCmd) format() (record.Format, error) {
+	explicit, named := formatsByExtension[strings.ToLower(c.Format)], formatsByExtension[extensionOf(c.Output)]
+	if strings.EqualFold(c.Format, "json") {
+		explicit = string(record.JSONL)
 	}
 	switch {
-	case c.Format != "" && explicit == "":
+	case c.Format != "" && (explicit == "" || explicit == "rdb"):
 		return "", usageError("--format %s: expected jsonl, csv or parquet", c.Format)
-	case slices.Contains(compressedExtensions, extension):
-		return "", usageError("--output %s: the export is not compressed; omit --output and pipe it to a program such as gzip", c.Output)
-	case named == format, named == "" && !slices.Contains(foreignExtensions, extension):
-	case explicit == "" && c.Table:
-		return "", usageError("--output %s: name a table .csv (for a spreadsheet) or .parquet, or pass --format", c.Output)
-	case named != "" && (c.Table || format == record.Parquet):
-		return "", usageError("--format %s contradicts the name of %s; change one of them", c.Format, c.Output)
-	case explicit == "":
-		fmt.Fprintf(out.stderr, "warning: %s is written as JSON Lines, despite its name; for a table, name it .parquet, or .csv with --table\n", c.Output)
+	case named == "rdb":
+		return "", usageError("--output %s: for an RDB file, use redis-cli --rdb or cairn restore --rdb", c.Output)
+	case explicit == "" && slices.Contains(foreignExtensions, extensionOf(c.Output)):
+		return "", usageError("--output %s: cairn export does not write that format; name the file .jsonl, .parquet or .csv (with --table for a spreadsheet)", c.Output)
 	}
-	return format, nil
+	format := cmp.Or(explicit, named, string(record.JSONL))
+	if c.Table {
+		format = cmp.Or(explicit, named, string(record.CSV))
+	}
+	return record.Format(format), cmp.Or(checkFileName("--output", c.Output, format), checkFileName("--indexes", c.Indexes, "txt"))
 }
 
 // tableOptions returns nil unless the export is a table. terminal is set if it goes to a terminal.

@@ -2,7 +2,6 @@ package main
 
 import (
 	"cmp"
-	"strings"
 	"testing"
 )
 
@@ -17,12 +16,17 @@ func TestExportFormat(t *testing.T) {
 		{exportCmd{Output: "a.csv"}, "=csv;"},
 		{exportCmd{Output: "a.PARQUET"}, "=parquet table;"},
 		{exportCmd{tableFlags: table}, "=csv table;"},
-		{exportCmd{Output: "a.csv", Format: "jsonl"}, "=jsonl;"},
-		{exportCmd{Output: "a.xlsx"}, "or .csv with --table\n=jsonl;"},
-		{exportCmd{Output: "a.pq"}, "or .csv with --table\n=jsonl;"},
+		{exportCmd{Output: "a.csv", Format: "jsonl"}, "contradicts"},
+		{exportCmd{Output: "a.xlsx"}, "does not write that format"},
+		{exportCmd{Output: "a.json"}, "name the file .jsonl"},
+		{exportCmd{Output: "a.json", Format: "json"}, "contradicts"},
+		{exportCmd{Output: "a.rdb"}, "redis-cli --rdb"},
+		{exportCmd{Output: "a.csv.lz4", Format: "csv"}, "not compressed"},
+		{exportCmd{Indexes: "a.csv"}, "name the file .txt"},
+		{exportCmd{Output: "a.pq"}, "=parquet table;"},
 		{exportCmd{Output: "a.pq", Format: "parquet"}, "=parquet table;"},
-		{exportCmd{Output: "a.parquet", Format: "csv"}, "=csv;"},
-		{exportCmd{Output: "a.tsv", tableFlags: table}, "name a table .csv"},
+		{exportCmd{Output: "a.parquet", Format: "csv"}, "contradicts"},
+		{exportCmd{Output: "a.tsv", tableFlags: table}, "does not write that format"},
 		{exportCmd{Output: "a.parquet", Format: "csv", tableFlags: table}, "contradicts"},
 		{exportCmd{Output: "a.csv", Format: "parquet"}, "contradicts"},
 		{exportCmd{Output: "a.jsonl", tableFlags: table}, "not JSON Lines"},
@@ -30,10 +34,9 @@ func TestExportFormat(t *testing.T) {
 		{exportCmd{Format: "parquet"}, "is binary"},
 		{exportCmd{Output: "a.csv", Verbatim: true}, "require --table"},
 	} {
-		var stderr strings.Builder
-		format, formatErr := test.format(&output{stderr: &stderr})
+		format, formatErr := test.format()
 		o, err := test.tableOptions(format, test.Output == "")
-		got := stderr.String() + "=" + string(format)
+		got := "=" + string(format)
 		if err = cmp.Or(formatErr, err); err != nil {
 			got = err.Error()
 		} else if o != nil {

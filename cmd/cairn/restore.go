@@ -11,6 +11,7 @@ import (
 
 	"github.com/cairndb/cairn/cluster/slotmap"
 	"github.com/cairndb/cairn/cmd/cairn/internal/backup/restore"
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/loss"
 	"github.com/cairndb/cairn/cmd/cairn/internal/cli/shell"
 	"github.com/cairndb/cairn/cmd/cairn/internal/cli/timespec"
 	"github.com/cairndb/cairn/engine"
@@ -31,7 +32,8 @@ type restoreCmd struct {
 	TTL       string   `name:"ttl" enum:"keep,shift,none" default:"keep" help:"How to restore TTLs: keep retains the expiry times, so keys that have since expired are dropped; shift retains the remaining TTLs; none removes all expiry."`
 	Branch    []string `help:"The history to restore, if a shard has several (see backup list). Repeatable." placeholder:"ID"`
 	RDB       string   `name:"rdb" help:"Write a Redis RDB file instead of a data directory. DIR is then the scratch directory (default: next to the file)." placeholder:"FILE" type:"path"`
-	RDBFormat string   `name:"rdb-format" enum:"redis,valkey" default:"redis" help:"The server to write --rdb for: redis or valkey. The formats differ only if hash fields or set members expire."`
+	RDBFormat string   `name:"rdb-format" enum:"redis,valkey,cairn" default:"redis" help:"The server to write --rdb for: redis, valkey or cairn. Only cairn holds vector sets and the idempotency IDs of streams."`
+	Partial   bool     `help:"With --rdb, omit what its format cannot hold."`
 	DryRun    bool     `help:"Show the plan, the download size and the estimated duration, without restoring."`
 
 	intoFlags `embed:""`
@@ -112,6 +114,9 @@ func (c *restoreCmd) Run(out *output, access *accessFlags) error {
 	case c.Into != "" && c.RDB != "":
 		return usageError("--into and --rdb are mutually exclusive")
 	}
+	if err := checkFileName("--rdb", c.RDB, "rdb"); err != nil {
+		return err
+	}
 	b, opener, err := openBackups(c.URL, c.Identity)
 	if err != nil {
 		return err
@@ -138,7 +143,7 @@ func (c *restoreCmd) run(ctx context.Context, job *restore.Job, out *output, acc
 		}
 		return job.IntoCluster(ctx, c.Dir, c.into(out, a.Endpoint(addr)))
 	case c.RDB != "":
-		return job.ToRDB(ctx, c.Dir, c.RDB, rdb.Format(c.RDBFormat))
+		return job.ToRDB(ctx, c.Dir, c.RDB, rdb.Format(c.RDBFormat), out.policy(map[loss.Option]bool{loss.Partial: c.Partial}))
 	}
 	slots, err := job.ToDir(ctx, c.Dir)
 	if err == nil && !c.DryRun {

@@ -83,6 +83,10 @@ var codecs = [...]codec{
 				group:    func([]byte, streamID, int64) error { return count() },
 				consumer: func([]byte, int64, int64) error { return count() },
 				pending:  func(delivery) error { return count() },
+
+				idempotency:       func(Idempotency) error { return nil },
+				idempotencyKey:    func([]byte, []byte, streamID) error { return count() },
+				idempotencyRecord: func(types.IdempotencyRecord) error { return count() },
 			})
 		},
 		store:    storeStream,

@@ -83,6 +83,8 @@ const (
 	PartUnsupported
 	// PartCommand is a command that was executed while the file was being written.
 	PartCommand
+	// PartCatalog is the catalog of a Cairn store; see Entry.Catalog.
+	PartCatalog
 )
 
 // Entry is a single record of an RDB file.
@@ -230,7 +232,12 @@ func (f *File) entry() (Entry, error) {
 		case opIdle:
 			err = f.walk("n")
 		case opAux:
-			err = f.aux()
+			var name string
+			if name, err = f.text(); err == nil && name == catalogField {
+				return f.catalog()
+			} else if err == nil {
+				err = f.aux(name)
+			}
 		case opResizeDB:
 			err = f.walk("nn")
 		case opSlotInfo:
@@ -259,12 +266,8 @@ func (f *File) entry() (Entry, error) {
 	}
 }
 
-// aux reads an auxiliary field, which describes the file.
-func (f *File) aux() error {
-	name, err := f.text()
-	if err != nil {
-		return err
-	}
+// aux reads the value of an auxiliary field, which describes the file.
+func (f *File) aux(name string) (err error) {
 	switch name {
 	case "repl-stream-db":
 		value, err := f.text()

@@ -1,29 +1,42 @@
 package rdb
 
 import (
+	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"time"
 
 	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/engine/keys"
+	"github.com/cairndb/cairn/engine/types"
 )
 
 // FileStats describes a file that WriteFile has written.
 type FileStats struct {
+	Format  Format
 	Version int
 	Keys    int64
 	Bytes   int64
-	// Omitted is the number of keys that the format cannot hold; see types.RDBCodec.CairnOnly.
+	// Omitted is the number of keys that the format cannot hold completely.
 	Omitted int64
-	// OmittedNames lists the first few omitted keys, quoted and separated by commas.
+	// OmittedNames lists the first few of them, quoted and separated by commas.
 	OmittedNames string
 }
 
+// ErrOmits means that a format cannot hold all of a store, and that nothing has been written.
+// FileStats.Omissions has the details.
+var ErrOmits = errors.New("rdb: the format cannot hold all keys")
+
+// Omissions describes what the format cannot hold.
+func (w *FileStats) Omissions() string {
+	return fmt.Sprintf("a file for Redis or Valkey cannot hold vector sets or the idempotency IDs of streams (%d of the keys: %s)", w.Omitted, w.OmittedNames)
+}
+
 // maxOmittedNames is the number of keys that FileStats.OmittedNames lists.
-const maxOmittedNames = 100
+const maxOmittedNames = 10
 
 func (w *FileStats) omit(name []byte) {
 	switch w.Omitted++; {
@@ -45,9 +58,8 @@ const (
 	FormatRedis Format = "redis"
 	// FormatValkey is the oldest version of Valkey's format that can hold the keys.
 	FormatValkey Format = "valkey"
-	// FormatNewest is for Cairn itself: it avoids an extra pass over the keys, and keeps the active
-	// times of stream consumers.
-	FormatNewest Format = "newest"
+	// FormatCairn is for Cairn itself. It holds every value, and needs no extra pass over the keys.
+	FormatCairn Format = "cairn"
 )
 
 // fileBatch is the number of keys scanned at a time.
@@ -63,18 +75,22 @@ type fileWriter struct {
 	sum uint64 // checksum of the bytes written
 	FileStats
 
-	format Format
-	only   [][]byte     // names of the keys to write, or nil for all
-	names  []byte       // concatenated names of the current batch
-	batch  []engine.Key // keys of the current batch
-	slots  []uint16
+	partial bool         // omit what the format cannot hold
+	only    [][]byte     // names of the keys to write, or nil for all
+	names   []byte       // concatenated names of the current batch
+	batch   []engine.Key // keys of the current batch
+	slots   []uint16
 }
 
 // Since returns the oldest Redis version that can load the file.
 func (w *FileStats) Since() string {
 	switch {
-	case w.Version > fieldExpiryVersion:
+	case w.Version == redisVersion:
 		return "8.12"
+	case w.Version > idempotencyVersion:
+		return "8.8"
+	case w.Version == idempotencyVersion:
+		return "8.6"
 	case w.Version > Version:
 		return "7.4"
 	}
@@ -84,6 +100,8 @@ func (w *FileStats) Since() string {
 // Readers returns the names of the oldest servers that can load the file.
 func (w *FileStats) Readers() string {
 	switch {
+	case w.Format == FormatCairn:
+		return "This release of Cairn"
 	case w.Version > valkeyFirst:
 		return "Valkey 10"
 	case w.Version == valkeyFirst:
@@ -99,32 +117,40 @@ func WriteFile(ctx context.Context, out io.Writer, s *engine.Store) (FileStats, 
 	return WriteFileAs(ctx, out, s, FormatRedis)
 }
 
-// WriteFileAs writes all keys of a store as an RDB file. The store must not be modified during the
-// call (see Snapshot), and out should be buffered. Large values are streamed, not held in memory.
+// WriteFileAs writes all of a store as an RDB file, or returns ErrOmits. The store must not be
+// modified during the call (see Snapshot), and out should be buffered. Large values are streamed,
+// not held in memory.
 func WriteFileAs(ctx context.Context, out io.Writer, s *engine.Store, format Format) (FileStats, error) {
-	f := &fileWriter{ctx: ctx, out: out, s: s, txn: s.NewTxn(), format: format}
-	f.w.file = f
-	err := f.run()
-	f.txn.Discard()
-	return f.FileStats, err
+	return writeFile(&fileWriter{ctx: ctx, out: out, s: s, Format: format})
+}
+
+// WritePartialFile is like WriteFileAs, but omits what the format cannot hold.
+func WritePartialFile(ctx context.Context, out io.Writer, s *engine.Store, format Format) (FileStats, error) {
+	return writeFile(&fileWriter{ctx: ctx, out: out, s: s, Format: format, partial: true})
 }
 
 // WriteKeys writes an RDB file with only the named keys, skipping those that do not exist. It reads
 // no other keys.
 func WriteKeys(ctx context.Context, out io.Writer, s *engine.Store, names [][]byte) (FileStats, error) {
-	f := &fileWriter{ctx: ctx, out: out, s: s, txn: s.NewTxn(), format: FormatNewest, only: append([][]byte{}, names...)}
-	f.w.file = f
+	return writeFile(&fileWriter{ctx: ctx, out: out, s: s, Format: FormatCairn, only: append([][]byte{}, names...)})
+}
+
+func writeFile(f *fileWriter) (FileStats, error) {
+	f.txn = f.s.NewTxn()
+	defer f.txn.Discard()
 	err := f.run()
-	f.txn.Discard()
 	return f.FileStats, err
 }
 
-func (f *fileWriter) run() error {
-	var err error
+func (f *fileWriter) run() (err error) {
 	if f.Version, err = f.versionOfAll(); err != nil {
 		return err
 	}
-	f.w.version = uint16(f.Version)
+	if f.Omitted > 0 && !f.partial {
+		return ErrOmits
+	}
+	f.w.file, f.w.version = f, uint16(f.Version)
+	f.w.foreign, f.w.valkey = f.Format != FormatCairn, f.Format == FormatValkey
 	if isValkey(f.Version) {
 		f.w.raw(fmt.Appendf(nil, "VALKEY%03d", f.Version))
 	} else {
@@ -132,8 +158,10 @@ func (f *fileWriter) run() error {
 	}
 	f.aux("redis-bits", "64")
 	f.aux("ctime", fmt.Sprint(time.Now().Unix()))
-	if libraries := f.s.Libraries(); libraries != nil && f.only == nil {
-		f.w.raw(*libraries)
+	if f.only == nil {
+		if err := f.definitions(); err != nil {
+			return err
+		}
 	}
 	for db := range f.s.Databases() {
 		if err := f.database(db); err != nil {
@@ -146,6 +174,18 @@ func (f *fileWriter) run() error {
 	}
 	f.w.littleEndian(f.sum)
 	return f.w.spill()
+}
+
+// definitions writes the data that belongs to no key.
+func (f *fileWriter) definitions() error {
+	catalog, err := encodeCatalog(f.s)
+	if len(catalog) > 0 {
+		f.aux(catalogField, string(catalog))
+	}
+	if libraries := f.s.Libraries(); libraries != nil {
+		f.w.raw(*libraries)
+	}
+	return err
 }
 
 func (f *fileWriter) aux(name, value string) {
@@ -166,30 +206,62 @@ func (f *fileWriter) Write(p []byte) (int, error) {
 }
 
 // versionOfAll returns the version for the file's header: that of the newest encoding that any
-// value needs.
+// value needs. It also counts the keys that the format cannot hold.
 func (f *fileWriter) versionOfAll() (version int, err error) {
-	if f.format == FormatNewest {
+	if f.Format == FormatCairn {
 		return redisVersion, nil
 	}
 	version = Version
 	for logical := range f.s.Databases() {
-		for cursor, first := uint64(0), true; (first || cursor != 0) && version < redisVersion; first = false {
-			cursor, err = f.s.Scan(nil, f.s.DB(logical), cursor, fileBatch, -1, func(_ []byte, r engine.Record) {
-				version = max(version, versionOf(r))
+		db := f.s.DB(logical)
+		for cursor, first := uint64(0), true; first || cursor != 0; first = false {
+			var streams []engine.Key
+			cursor, err = f.s.Scan(nil, db, cursor, fileBatch, -1, func(name []byte, r engine.Record) {
+				if version = max(version, versionOf(r)); isCairnOnly(r.Type) {
+					f.omit(name)
+				} else if r.Type == keys.TypeStream {
+					streams = append(streams, engine.Key{Slot: keys.Slot(name), DB: db, Name: bytes.Clone(name)})
+				}
 			})
+			for i := 0; i < len(streams) && err == nil; i++ {
+				var needed int
+				needed, err = f.versionOfStream(streams[i])
+				version = max(version, needed)
+			}
 			if err = cmp.Or(err, context.Cause(f.ctx)); err != nil {
 				return 0, err
 			}
 		}
 	}
 	switch {
-	case f.format != FormatValkey || version == Version:
+	case f.Format != FormatValkey || version == Version:
 		return version, nil
 	case version == fieldExpiryVersion:
 		return valkeyFirst, nil
 	}
 	return valkeyVersion, nil
 }
+
+// versionOfStream returns the version that a stream's idempotency state requires, and counts the
+// stream if the format cannot hold that state.
+func (f *fileWriter) versionOfStream(k engine.Key) (version int, err error) {
+	f.txn.Lock([]uint16{k.Slot}, false)
+	defer f.txn.Discard()
+	s, err := types.OpenStream(f.txn, k)
+	if err != nil || !s.Exists() {
+		return Version, err
+	}
+	m, err := openIdempotency(s, f.txn.Now())
+	if m.retained > 0 || m.hasLimits() && f.Format == FormatValkey {
+		f.omit(k.Name)
+	}
+	if m.hasLimits() && f.Format == FormatRedis {
+		return idempotencyVersion, err
+	}
+	return Version, err
+}
+
+func isCairnOnly(t keys.Type) bool { return !isCore(t) && fieldCodec(t).CairnOnly }
 
 // versionOf returns the RDB version that a value's encoding requires.
 func versionOf(r engine.Record) int {
@@ -265,8 +337,7 @@ func (f *fileWriter) values() error {
 		if !found { // expired since the scan
 			continue
 		}
-		if f.format != FormatNewest && !isCore(rec.Type) && fieldCodec(rec.Type).CairnOnly {
-			f.omit(k.Name)
+		if f.w.foreign && isCairnOnly(rec.Type) {
 			continue
 		}
 		f.w.name, f.w.expireAt = k.Name, rec.ExpireAt

@@ -8,7 +8,7 @@ import (
 	"github.com/cairndb/cairn/engine"
 )
 
-// KeyWriter writes an RDB file in FormatNewest, one key at a time. The file stays valid if a key is
+// KeyWriter writes an RDB file in FormatCairn, one key at a time. The file stays valid if a key is
 // unreadable or too large.
 type KeyWriter struct {
 	// Rollback, if set before the first key, marks the file as one with discarded writes. It

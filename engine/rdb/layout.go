@@ -10,6 +10,8 @@ const (
 	// fieldExpiryVersion, that of Redis 7.4, is the version that Dump writes for a hash with
 	// expiring fields.
 	fieldExpiryVersion = 12
+	// idempotencyVersion, that of Redis 8.6, is the version of kindStream4.
+	idempotencyVersion = 13
 
 	sharedVersion = 11
 	redisVersion  = 17 // Redis 8.12
@@ -60,6 +62,8 @@ const (
 	kindSetPackedExpiring  = 34
 	kindSetExpiring        = 35
 	kindLimiter            = 36
+	// kindStreamCairn is Cairn's own, and far from Redis's; see idempotency.go.
+	kindStreamCairn = 99
 
 	// Valkey's own kinds are offset by valkeyKinds, because 22 to 24 have other meanings in Redis.
 	valkeyKinds        = 100
@@ -102,6 +106,7 @@ var layouts = map[byte]layout{
 	kindHashExpiring: {keys.TypeHash, "8[nss]", ""}, kindHashPackedExpiring: {keys.TypeHash, "8s", ""},
 	kindStream4:         {keys.TypeStream, "[ss]nnnnnnnn[" + groupForm + "]" + idmpForm, ""},
 	kindStream5:         {keys.TypeStream, "[ss]nnnnnnnn[" + groupForm + "[i]]" + idmpForm, ""},
+	kindStreamCairn:     {keys.TypeStream, "[ss]nnnnnnnn[" + groupForm + "]nnnn[snn8]", ""},
 	kindArray:           {keys.TypeNone, "A", "arrays"},
 	kindHashPackedNamed: {Type: keys.TypeHash}, kindHashNamed: {Type: keys.TypeHash},
 	kindHashPackedTemplate: {keys.TypeHash, "s", ""}, kindHashTemplate: {keys.TypeHash, "T", ""},

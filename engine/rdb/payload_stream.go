@@ -10,19 +10,26 @@ import (
 	"strings"
 
 	"github.com/cairndb/cairn/engine"
+	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/engine/types"
 )
 
 // This file writes and reads payloads that may not fit in memory. Apart from its footer, a payload
 // is an entry of a file without the key, so both directions use the code for files.
 
-// DumpTo writes the payload of a value to out, in bounded memory. None of its elements may have an
-// expiry time.
+// DumpTo writes the payload of a value to out, in bounded memory. It returns ErrAllExpired, and
+// writes nothing, if the collection has no live elements.
 func DumpTo(out io.Writer, t *engine.Txn, k engine.Key, rec engine.Record) error {
 	p := &payloadWriter{out: out}
 	w := writer{file: p, version: Version}
+	if rec.Type == keys.TypeStream { // the trailer of active times would have to be buffered
+		w.version = sharedVersion
+	}
 	if err := w.value(t, k, rec); err != nil {
 		return err
+	}
+	if !p.started && len(w.buf) == 0 {
+		return ErrAllExpired
 	}
 	w.buf = binary.LittleEndian.AppendUint16(w.buf, w.version)
 	if err := w.spill(); err != nil {

@@ -55,9 +55,9 @@ func render(v *Value) (string, error) {
 			group: func(name []byte, last streamID, read int64) error {
 				return add("group %q %d-%d read %d", name, last.ms, last.seq, read)
 			},
-			consumer:          func(name []byte, seen, _ int64) error { return add("consumer %q seen %d", name, seen) },
-			pending:           func(d delivery) error { return add("pending %d-%d %d %d", d.id.ms, d.id.seq, d.at, d.count) },
-			idempotencyLimits: func(seconds, maxKeys uint64) error { return add("idmp %d s, %d", seconds, maxKeys) },
+			consumer:    func(name []byte, seen, _ int64) error { return add("consumer %q seen %d", name, seen) },
+			pending:     func(d delivery) error { return add("pending %d-%d %d %d", d.id.ms, d.id.seq, d.at, d.count) },
+			idempotency: func(m Idempotency) error { return add("idmp %d s, %d", m.Seconds, m.Most) },
 			idempotencyKey: func(producer, name []byte, id streamID) error {
 				return add("iid %q %q %d-%d", producer, name, id.ms, id.seq)
 			},

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"encoding/binary"
 	"slices"
+
+	"github.com/cairndb/cairn/engine/types"
 )
 
 // Streams are encoded as kind 15 (since Redis 5), 19 (7.0), 21 (7.2), 26 (8.6) or 27 (8.8). Unless
@@ -29,8 +31,9 @@ import (
 // If an entry has flagSameFields, its fields are those at the start of the listpack, and n and the
 // field names are omitted.
 //
-// Dump writes kind 19, which Redis 7.0 can read but which has no active times. If any active time
-// differs from the consumer's seen time, a trailer follows the value. Redis and Valkey ignore it:
+// Unless the stream has idempotency state (see idempotency.go), Dump writes kind 19, which Redis 7.0
+// can read but which has no active times. If any active time differs from the consumer's seen time,
+// a trailer follows the value. Redis and Valkey ignore it:
 //
 //	active time(8) for each consumer of each group, their count(8), activeTrailer
 const (
@@ -93,9 +96,11 @@ type streamVisitor struct {
 	consumer func(name []byte, seen, active int64) error // belongs to the last group; Unix ms
 	pending  func(d delivery) error                      // belongs to the last consumer
 
-	// idempotencyLimits and idempotencyKey may be nil.
-	idempotencyLimits func(seconds, limit uint64) error
+	// The idempotency state is skipped if idempotency is nil. Redis's kinds have keys with names,
+	// and no totals. Cairn's has records.
+	idempotency       func(m Idempotency) error
 	idempotencyKey    func(producer, name []byte, id streamID) error
+	idempotencyRecord func(r types.IdempotencyRecord) error
 }
 
 // streamReader decodes a stream.
@@ -145,16 +150,22 @@ func (r *streamReader) tail() error {
 	if err := r.visit.state(state); err != nil {
 		return err
 	}
-	if err := r.groups(&state); err != nil || r.visit.idempotencyLimits == nil || r.kind != kindStream4 && r.kind != kindStream5 {
+	if err := r.groups(&state); err != nil || r.visit.idempotency == nil {
 		return err
 	}
-	return r.idempotency()
+	switch r.kind {
+	case kindStream4, kindStream5:
+		return r.idempotency()
+	case kindStreamCairn:
+		return r.ownIdempotency()
+	}
+	return nil
 }
 
 func (r *streamReader) idempotency() error {
 	limits, err := r.streamIDFromLengths()
 	if err == nil {
-		err = r.visit.idempotencyLimits(limits.ms, limits.seq)
+		err = r.visit.idempotency(Idempotency{Seconds: limits.ms, Most: limits.seq})
 	}
 	if err != nil {
 		return err

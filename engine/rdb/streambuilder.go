@@ -8,7 +8,7 @@ import (
 )
 
 // StreamBuilder is a StreamVisitor that yields the commands which replace a key with the stream. It
-// holds the groups in memory, but not the entries. Calling Stream is optional if there are no
+// holds all but the entries in memory. Calling Stream is optional if there are no
 // groups. Consecutive groups or consumers with the same name are treated as one.
 type StreamBuilder struct {
 	key      string
@@ -26,7 +26,7 @@ func NewStreamBuilder(key string, yield func(args []string) error) *StreamBuilde
 	return b
 }
 
-var errStreamOrder = errors.New("a stream's state must come first, then its groups, then its entries")
+var errStreamOrder = errors.New("a stream's state must come first, then its groups and idempotency IDs, then its entries")
 
 // Stream implements StreamVisitor.
 func (b *StreamBuilder) Stream(last, maxDeleted types.StreamID, added uint64) error {
@@ -63,6 +63,25 @@ func (b *StreamBuilder) Pending(id types.StreamID, delivered int64, count uint64
 	return b.collect.pending(delivery{id: streamID{id.Ms, id.Seq}, at: delivered, count: count})
 }
 
+// Idempotency implements StreamVisitor.
+func (b *StreamBuilder) Idempotency(m Idempotency) error {
+	if b.created || !b.hasState {
+		return errStreamOrder
+	}
+	if m == b.tail.idempotency {
+		return nil
+	}
+	return b.collect.idempotency(m)
+}
+
+// IdempotencyRecord implements StreamVisitor.
+func (b *StreamBuilder) IdempotencyRecord(r types.IdempotencyRecord) error {
+	return b.collect.idempotencyRecord(r)
+}
+
+// needsRestore reports whether the stream has state that no other command can set exactly.
+func (b *StreamBuilder) needsRestore() bool { return len(b.tail.groups)+len(b.tail.records) > 0 }
+
 // Entry implements StreamVisitor.
 func (b *StreamBuilder) Entry(id types.StreamID, fields [][]byte) error {
 	if err := b.create(); err != nil {
@@ -76,13 +95,13 @@ func (b *StreamBuilder) Entry(id types.StreamID, fields [][]byte) error {
 }
 
 // create replaces the old key. ACLs often deny RESTORE, which is in @dangerous, so it is used only
-// for groups, whose state no other command can set exactly.
+// if necessary.
 func (b *StreamBuilder) create() error {
 	if b.created {
 		return nil
 	}
 	b.created = true
-	if len(b.tail.groups) > 0 {
+	if b.needsRestore() {
 		return b.yield([]string{"RESTORE", b.key, "0", string(b.tail.skeleton(sharedVersion)), "REPLACE"})
 	}
 	return b.yield([]string{"DEL", b.key})
@@ -90,7 +109,7 @@ func (b *StreamBuilder) create() error {
 
 // End yields the remaining commands.
 func (b *StreamBuilder) End() error {
-	missing := !b.created && len(b.tail.groups) == 0 // neither XADD nor RESTORE creates the key
+	missing := !b.created && !b.needsRestore() // neither XADD nor RESTORE creates the key
 	err := b.create()
 	if err == nil && missing {
 		if err = b.yield([]string{"XGROUP", "CREATE", b.key, "temporary", "0", "MKSTREAM"}); err == nil {

@@ -6,11 +6,14 @@ import (
 	"io"
 	"os"
 	"strconv"
+
+	"github.com/cairndb/cairn/engine/types"
 )
 
 // Commands cannot recreate a consumer's times, or a pending entry whose stream entry was deleted. A
-// stream is therefore rebuilt in three steps: RESTORE of a skeleton that has the groups but no
-// entries, XADD for each entry, and then commands that set the IDs and the idempotency records.
+// stream is therefore rebuilt in three steps: RESTORE of a skeleton that has the groups and Cairn's
+// idempotency records but no entries, XADD for each entry, and then commands that set the IDs and
+// Redis's idempotency records.
 
 // maxSkeleton limits the number of pending entries in a skeleton, because RESTORE writes them in
 // one transaction. Any further pending entries are created with XCLAIM.
@@ -21,6 +24,9 @@ type streamTail struct {
 	state    streamState
 	groups   []tailGroup
 	commands [][]string // to run after the entries are added
+
+	idempotency Idempotency
+	records     []types.IdempotencyRecord
 }
 
 type tailGroup struct {
@@ -35,9 +41,6 @@ type tailConsumer struct {
 	seen, active int64
 	pending      []delivery
 }
-
-// Redis's defaults for the retention of idempotency records, in seconds and records per producer.
-const defaultIdempotencySeconds, defaultIdempotencyKeys = 100, 100
 
 // visitor returns a visitor that fills t and ignores the entries.
 func (t *streamTail) visitor(key string) *streamVisitor {
@@ -69,11 +72,15 @@ func (t *streamTail) visitor(key string) *streamVisitor {
 				"TIME", strconv.FormatInt(d.at, 10), "RETRYCOUNT", strconv.FormatUint(d.count, 10), "FORCE", "JUSTID"})
 			return nil
 		},
-		idempotencyLimits: func(seconds, limit uint64) error {
-			if seconds > 0 && limit > 0 && (seconds != defaultIdempotencySeconds || limit != defaultIdempotencyKeys) {
+		idempotency: func(m Idempotency) error {
+			if t.idempotency = m; m.hasLimits() {
 				t.commands = append(t.commands, []string{"XCFGSET", key,
-					"IDMP-DURATION", strconv.FormatUint(seconds, 10), "IDMP-MAXSIZE", strconv.FormatUint(limit, 10)})
+					"IDMP-DURATION", strconv.FormatUint(m.Seconds, 10), "IDMP-MAXSIZE", strconv.FormatUint(m.Most, 10)})
 			}
+			return nil
+		},
+		idempotencyRecord: func(r types.IdempotencyRecord) error {
+			t.records = append(t.records, r)
 			return nil
 		},
 		idempotencyKey: func(producer, name []byte, id streamID) error {
@@ -86,10 +93,14 @@ func (t *streamTail) visitor(key string) *streamVisitor {
 // skeleton returns the payload of a stream with t's groups, no entries and the last ID 0-0.
 func (t *streamTail) skeleton(version int) []byte {
 	w := writer{version: Version}
-	if version >= sharedVersion {
+	switch {
+	case len(t.records) > 0:
+		w.version = redisVersion
+		w.kind(kindStreamCairn)
+	case version >= sharedVersion:
 		w.version = sharedVersion
 		w.kind(kindStream3)
-	} else {
+	default:
 		w.kind(kindStream2)
 	}
 	w.raw(make([]byte, 8)) // no listpacks; the length and the three IDs are zero
@@ -122,6 +133,12 @@ func (t *streamTail) skeleton(version int) []byte {
 			for _, d := range c.pending {
 				w.raw(d.id.append(nil))
 			}
+		}
+	}
+	if m := t.idempotency; len(t.records) > 0 {
+		w.lengths(m.Seconds, m.Most, m.Added, m.Repeated, uint64(len(t.records)))
+		for _, r := range t.records {
+			w.idempotencyRecord(r)
 		}
 	}
 	return appendFooter(w.buf, 0, w.version)

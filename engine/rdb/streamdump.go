@@ -2,6 +2,7 @@ package rdb
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"io"
@@ -35,12 +36,13 @@ func (w *writer) stream(t *engine.Txn, k engine.Key, rec engine.Record) error {
 	if err != nil {
 		return err
 	}
-	groups := groupWriter{writer: w, inline: w.file != nil && w.version >= sharedVersion}
-	if groups.inline {
-		w.kind(kindStream3)
-	} else {
-		w.kind(kindStream2)
+	idempotency, err := openIdempotency(s, t.Now())
+	if err != nil {
+		return err
 	}
+	kind := w.streamKind(&idempotency)
+	w.kind(kind)
+	groups := groupWriter{writer: w, inline: kind >= kindStream3}
 	if w.long(&rec) {
 		nodes, err := (&writer{file: io.Discard}).entries(s)
 		if err != nil {
@@ -69,8 +71,8 @@ func (w *writer) stream(t *engine.Txn, k engine.Key, rec engine.Record) error {
 		failed = groups.group(g)
 		return failed == nil && w.fits(0)
 	})
-	if err == nil {
-		err = failed
+	if err = cmp.Or(err, failed); err == nil {
+		err = w.idempotency(kind, &idempotency)
 	}
 	if groups.needsTrailer {
 		w.raw(groups.active)
@@ -239,6 +241,7 @@ func storeStream(t *engine.Txn, k engine.Key, v *Value) error {
 	var group *types.Group
 	var consumer *types.Consumer
 	var table *types.IdempotencyTable
+	var totals Idempotency
 	saveTable := false // the table has keys or non-default limits
 	save := func() error {
 		if group == nil {
@@ -274,12 +277,17 @@ func storeStream(t *engine.Txn, k engine.Key, v *Value) error {
 		pending: func(d delivery) error {
 			return group.AddPending(consumer, types.StreamID{Ms: d.id.ms, Seq: d.id.seq}, d.at, d.count)
 		},
-		idempotencyLimits: func(seconds, limit uint64) (err error) {
-			if table, _, err = s.OpenIdempotency(); err == nil && 0 < seconds && seconds <= types.MaxIdempotencySeconds && 0 < limit && limit <= types.MaxIdempotencyKeys {
-				saveTable = seconds != table.Seconds || limit != table.Most
-				err = table.SetLimits(seconds, limit)
+		idempotency: func(m Idempotency) (err error) {
+			totals = m
+			if table, _, err = s.OpenIdempotency(); err == nil && m.valid() {
+				saveTable = m.Seconds != table.Seconds || m.Most != table.Most
+				err = table.SetLimits(m.Seconds, m.Most)
 			}
 			return err
+		},
+		idempotencyRecord: func(r types.IdempotencyRecord) error {
+			saveTable = true
+			return table.Add(r.Key, r.ID, min(t.Now(), r.At))
 		},
 		idempotencyKey: func(producer, name []byte, id streamID) error {
 			at := min(t.Now(), int64(min(id.ms, math.MaxInt64)))
@@ -291,6 +299,7 @@ func storeStream(t *engine.Txn, k engine.Key, v *Value) error {
 		err = save()
 	}
 	if err == nil && saveTable {
+		table.Added, table.Repeated = max(table.Added, totals.Added), totals.Repeated
 		err = table.Save()
 	}
 	if err != nil {

@@ -3,6 +3,7 @@ package rdb
 import (
 	"cmp"
 	"errors"
+	"math"
 
 	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/engine/keys"
@@ -20,13 +21,16 @@ type Visitor interface {
 	StreamVisitor
 }
 
-// StreamVisitor receives a stream: first its state, then its groups, then its entries. A consumer
-// belongs to the preceding group, and a pending entry to the preceding consumer.
+// StreamVisitor receives a stream: its state, its groups, any idempotency state followed by its
+// records, and then its entries. A consumer belongs to the preceding group, and a pending entry to
+// the preceding consumer.
 type StreamVisitor interface {
 	Stream(last, maxDeleted types.StreamID, added uint64) error
 	Group(name []byte, last types.StreamID, read int64) error
 	Consumer(name []byte, seen, active int64) error
 	Pending(id types.StreamID, delivered int64, count uint64) error
+	Idempotency(m Idempotency) error
+	IdempotencyRecord(r types.IdempotencyRecord) error
 	Entry(id types.StreamID, fields [][]byte) error
 }
 
@@ -62,6 +66,13 @@ func (v *Value) visitStream(to StreamVisitor) error {
 		group:    func(name []byte, last streamID, read int64) error { return to.Group(name, last.public(), read) },
 		consumer: to.Consumer,
 		pending:  func(d delivery) error { return to.Pending(d.id.public(), d.at, d.count) },
+
+		idempotency: to.Idempotency, idempotencyRecord: to.IdempotencyRecord,
+		idempotencyKey: func(producer, name []byte, id streamID) error {
+			return to.IdempotencyRecord(types.IdempotencyRecord{
+				Key: types.NewIdempotencyKey(producer, name), ID: id.public(), At: int64(min(id.ms, math.MaxInt64)),
+			})
+		},
 	})
 	if err != nil {
 		return err
@@ -129,16 +140,20 @@ func (v *storedVisit) value(t *engine.Txn, k engine.Key, of keys.Type) error {
 		if err != nil {
 			return err
 		}
-		return v.stream(s)
+		return v.stream(s, t.Now())
 	}
 	return ErrOpaque
 }
 
-func (v *storedVisit) stream(s *types.Stream) error {
+func (v *storedVisit) stream(s *types.Stream, now int64) error {
 	if err := v.to.Stream(s.LastID(), s.MaxDeletedID(), s.Added()); err != nil {
 		return err
 	}
 	if !v.ok(s.EachGroup(v.group)) {
+		return v.err
+	}
+	idempotency, err := openIdempotency(s, now)
+	if !v.ok(err) || !v.ok(idempotency.visit(v.to)) {
 		return v.err
 	}
 	var fields [][]byte

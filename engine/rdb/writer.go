@@ -28,6 +28,8 @@ type writer struct {
 	reserved bool      // buf has a count that is not filled in yet
 	name     []byte    // key name, written after the value's kind
 	expireAt int64     // key expiry, in Unix milliseconds or 0
+	// foreign is set if the file is for Redis or Valkey, and valkey for the latter.
+	foreign, valkey bool
 }
 
 // fits reports whether the payload would be within its limit after appending more bytes. Once it

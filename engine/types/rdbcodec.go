@@ -24,7 +24,7 @@ type RDBCodec struct {
 	// below 1024. With Kind it is the oldest RDB version that has the kind.
 	Version int
 	// CairnOnly is set if Redis rejects what Encode writes. An RDB file for Redis or Valkey then
-	// omits the values of the type.
+	// cannot hold the values of the type.
 	CairnOnly bool
 
 	// Encode writes the fields of the existing value at k. It must not depend on the value fitting

@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"errors"
+	"slices"
 
 	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/engine/keys"
@@ -85,6 +86,17 @@ func ContentIdempotencyKey(producer []byte, fields [][]byte) IdempotencyKey {
 	binary.BigEndian.PutUint64(m.name[:], high)
 	binary.BigEndian.PutUint64(m.name[8:], low)
 	return m
+}
+
+// Bytes returns the serialized form of the key, from which its names cannot be recovered.
+func (k IdempotencyKey) Bytes() []byte { return slices.Concat(k.producer[:], k.name[:]) }
+
+// ParseIdempotencyKey is the inverse of IdempotencyKey.Bytes.
+func ParseIdempotencyKey(p []byte) (k IdempotencyKey, ok bool) {
+	if len(p) != len(k.producer)+len(k.name) {
+		return k, false
+	}
+	return IdempotencyKey{digest(p), digest(p[len(k.producer):])}, true
 }
 
 func digestOf(name []byte) digest {
@@ -187,6 +199,59 @@ func (m *IdempotencyTable) Find(key IdempotencyKey, now int64) (id StreamID, ok 
 	}
 	id, _ = keyID(value[:16])
 	return id, !m.expired(binary.BigEndian.Uint64(value[16:]), now), nil
+}
+
+// IdempotencyRecord is a retained key, with its entry and the time of its addition in Unix
+// milliseconds.
+type IdempotencyRecord struct {
+	Key IdempotencyKey
+	ID  StreamID
+	At  int64
+}
+
+// Each calls fn for the keys that are still retained at now, until it returns false. The keys of a
+// producer are in arrival order, so passing them to Add recreates the table.
+func (m *IdempotencyTable) Each(now int64, fn func(IdempotencyRecord) bool) error {
+	if m.Kept == 0 {
+		return nil
+	}
+	type numbered struct {
+		IdempotencyRecord
+		number uint64
+	}
+	var records []numbered // of one producer
+	more, corrupt := true, false
+	flush := func() {
+		slices.SortFunc(records, func(a, b numbered) int { return cmp.Compare(a.number, b.number) })
+		for i := 0; i < len(records) && more; i++ {
+			more = fn(records[i].IdempotencyRecord)
+		}
+		records = records[:0]
+	}
+	r := engine.SubRange{From: []byte{streamIdempotency, 0}, To: []byte{streamIdempotency + 1}}
+	err := m.s.walk(r, false, func(sub, value []byte) bool {
+		key, isKey := ParseIdempotencyKey(sub[1:])
+		switch {
+		case len(sub) == 1+len(key.producer):
+			flush()
+		case !isKey:
+		case len(value) != idempotencyKeyLen:
+			corrupt = true
+		case !m.expired(binary.BigEndian.Uint64(value[16:]), now):
+			binary.BigEndian.PutUint32(key.producer[:], 0) // clears belongs to this table
+			id, _ := keyID(value[:16])
+			record := IdempotencyRecord{key, id, int64(binary.BigEndian.Uint64(value[16:]))}
+			records = append(records, numbered{record, binary.BigEndian.Uint64(value[24:])})
+		}
+		return more && !corrupt
+	})
+	if corrupt {
+		return errStream
+	}
+	if err == nil {
+		flush()
+	}
+	return err
 }
 
 // expired reports whether a key that was added at time at has expired by now.

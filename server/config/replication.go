@@ -24,6 +24,7 @@ var (
 	slotMigrationRate  = intOf("slot-migration-max-bandwidth")
 	replCompression    = textOf("replication-compression")
 	rdbExportFormat    = textOf("rdb-export-format")
+	rdbExportPartial   = boolOf("rdb-export-partial")
 	replMaxHeld        = intOf("replication-max-held")
 	replAcks           = intOf("replication-acks")
 	replAcksTimeout    = intOf("replication-acks-timeout")
@@ -111,8 +112,11 @@ func (c *Config) ReplSyncBandwidth() int64 { return replSyncRate.of(c) }
 // limit.
 func (c *Config) SlotMigrationMaxBandwidth() int64 { return slotMigrationRate.of(c) }
 
-// RDBExportFormat returns "redis" or "valkey": the server for which RDB files are written.
+// RDBExportFormat returns "redis", "valkey" or "cairn": the server for which RDB files are written.
 func (c *Config) RDBExportFormat() string { return rdbExportFormat.of(c) }
+
+// RDBExportPartial reports whether an RDB file may omit what its format cannot hold.
+func (c *Config) RDBExportPartial() bool { return rdbExportPartial.of(c) }
 
 // ReplCompression returns "auto", "yes" or "no".
 func (c *Config) ReplCompression() string { return replCompression.of(c) }

@@ -343,8 +343,10 @@ var replication = []*Directive{
 		doc(topicReplication, "Bytes per second and per replica for a full sync. 0 means unlimited"),
 	memory("slot-migration-max-bandwidth", "0", 0, maxLong, Hot|CairnOnly).
 		doc(topicCluster, "Bytes per second for all outgoing slot migrations. 0 means unlimited"),
-	choice("rdb-export-format", "redis", "redis valkey", Hot|CairnOnly).
+	choice("rdb-export-format", "redis", "redis valkey cairn", Hot|CairnOnly).
 		doc(topicReplication, "The format of the RDB file that `redis-cli --rdb` downloads"),
+	boolean("rdb-export-partial", "no", Hot|CairnOnly).
+		doc(topicReplication, "Omit from that file what its format cannot hold, instead of failing"),
 	choice("replication-compression", "auto", "auto yes no", Hot|CairnOnly).
 		doc(topicReplication, "Compress the replication stream. `auto`: only for replicas on other machines"),
 	memory("replication-max-held", "16gb", 0, maxLong, Hot|CairnOnly).derived(heldLogFor).

@@ -54,8 +54,11 @@ func (s *RDBSender) Send(n *Node, f *RDBTransfer) (w rdb.FileStats, err error) {
 	if err != nil {
 		return w, err
 	}
-	w, err = rdb.WriteFileAs(ctx, f, still.Store, f.format)
-	if err == nil {
+	write := rdb.WriteFileAs
+	if f.partial {
+		write = rdb.WritePartialFile
+	}
+	if w, err = write(ctx, f, still.Store, f.format); err == nil {
 		_, err = f.Write([]byte(f.mark))
 	}
 	return w, errors.Join(err, still.Close())
@@ -71,6 +74,7 @@ func (r *Replication) Close() error {
 type RDBTransfer struct {
 	conn    net.Conn
 	format  rdb.Format
+	partial bool
 	timeout time.Duration // per write
 	limiter *throttle.Throttle
 	mark    string // EOF marker, sent before and after the file
@@ -85,7 +89,7 @@ func NewRDBTransfer(conn net.Conn, conf *config.Config) *RDBTransfer {
 	var mark [20]byte
 	_, _ = rand.Read(mark[:])
 	return &RDBTransfer{
-		conn: conn, format: rdb.Format(conf.RDBExportFormat()), timeout: conf.ReplTimeout(),
+		conn: conn, format: rdb.Format(conf.RDBExportFormat()), partial: conf.RDBExportPartial(), timeout: conf.ReplTimeout(),
 		limiter: throttle.New(conf.ReplSyncBandwidth), mark: hex.EncodeToString(mark[:]),
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/cairndb/cairn/engine/rdb"
 	"github.com/cairndb/cairn/server/wire"
 	"github.com/cairndb/cairn/tools/difftest/differences"
 	"github.com/cairndb/cairn/tools/difftest/oracle"
@@ -444,7 +445,7 @@ func (c *comparison) runCross(s step) (*difference, error) {
 	if redis[0].Null != cairn[0].Null || redis[0].Kind != cairn[0].Kind {
 		return &difference{0, s, redis[0].String(), cairn[0].String()}, nil
 	}
-	if redis[0].Null || redis[0].Kind != '$' {
+	if redis[0].Null || redis[0].Kind != '$' || rdb.CairnOnly([]byte(cairn[0].Text)) { // see the difference "DUMP"
 		return nil, nil
 	}
 	a, err := c.redis.exchange(s.Conn, c.restoreSteps(s, cairn[0].Text))

@@ -433,8 +433,16 @@ func (m *Manager) put(t *engine.Txn, e Entry) error {
 	return m.catalog.write(t, n, e.encode())
 }
 
+// DictionaryPrefix starts the name of the entry of a spelling dictionary, and is its AliasOf.
+const DictionaryPrefix = "\x00dictionary:"
+
+// Catalog is an engine.Store, or a copy of its catalog.
+type Catalog interface {
+	Catalog(fn func(db uint8, name string, value []byte) error) error
+}
+
 // StoredEntries is like Manager.Entries, for a store that has no Manager.
-func StoredEntries(s *engine.Store) (entries []Entry, err error) {
+func StoredEntries(s Catalog) (entries []Entry, err error) {
 	all := map[name]updates{}
 	err = s.Catalog(func(db uint8, key string, value []byte) (err error) {
 		n, counter, isUpdate := parseUpdateKey(db, key)

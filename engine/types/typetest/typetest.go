@@ -227,14 +227,13 @@ func checkFile(v *value) {
 	at := v.expireSoon()
 	var file bytes.Buffer
 	stats, err := rdb.WriteFile(v.t.Context(), &file, v.Store)
-	v.must(err)
 	if d, _ := types.Lookup(v.record(v.key).Type); d.RDB.CairnOnly {
-		if stats.Keys != 0 || stats.Omitted != 1 || stats.OmittedNames != strconv.Quote(string(v.key.Name)) {
-			v.t.Errorf("the file for Redis does not report the key as omitted: %+v", stats)
+		if !errors.Is(err, rdb.ErrOmits) || file.Len() > 0 || stats.Omitted != 1 || stats.OmittedNames != strconv.Quote(string(v.key.Name)) {
+			v.t.Errorf("the file for Redis was not rejected because of the key: %+v, %v", stats, err)
 		}
-		file.Reset()
-		v.must(errorOf(rdb.WriteFileAs(v.t.Context(), &file, v.Store, rdb.FormatNewest)))
+		_, err = rdb.WriteFileAs(v.t.Context(), &file, v.Store, rdb.FormatCairn)
 	}
+	v.must(err)
 	f, err := rdb.OpenFile(&file, math.MaxInt32)
 	v.must(err)
 	e, err := f.Next()

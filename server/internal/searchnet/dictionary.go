@@ -15,8 +15,7 @@ import (
 // are its terms in ascending order. It has the form of an alias of an index that cannot exist, so
 // releases without dictionaries retain the entry and otherwise ignore it.
 const (
-	// dictionaryPrefix starts the name of each such entry, and is its AliasOf.
-	dictionaryPrefix = "\x00dictionary:"
+	dictionaryPrefix = index.DictionaryPrefix
 	// Every node holds the dictionaries in memory. maxDictionaryBytes limits one of them, and
 	// maxAllDictionaryBytes those of all databases.
 	maxDictionaryBytes    = 4 << 20

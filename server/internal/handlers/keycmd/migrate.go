@@ -482,10 +482,19 @@ func (s *migrator) receive(b *batch) error {
 			b.keys[i].acked = true
 		} else {
 			b.keys[i].refused = !b.resent && refusal != resp.ErrNotAcked && !strings.HasPrefix(refusal, resp.ErrWriteUncertain)
-			s.recordRefusal(refusal)
+			s.recordRefusal(explainRefusal(refusal, b.keys[i].payload))
 		}
 	}
 	return nil
+}
+
+// explainRefusal adds the likely cause to a target's error about the format of a payload.
+func explainRefusal(refusal string, payload []byte) string {
+	if !rdb.CairnOnly(payload) || !strings.HasPrefix(refusal, "ERR") {
+		return refusal
+	}
+	return refusal + " (the stream has idempotency IDs, which only this release of Cairn or a later one can restore:" +
+		" wait until they expire, or discard them by changing a limit with XCFGSET)"
 }
 
 func (s *migrator) connect() (err error) {

@@ -1,6 +1,7 @@
 package replcmd
 
 import (
+	"errors"
 	"net"
 
 	"github.com/cairndb/cairn/engine/notice"
@@ -87,6 +88,9 @@ func sendFile(c *command.Ctx) {
 		defer conn.Close()
 		f := node.NewRDBTransfer(conn, n.Config)
 		w, err := n.Replication.RDB.Send(n, f)
+		if errors.Is(err, rdb.ErrOmits) {
+			err = errors.New(w.Omissions() + "; set rdb-export-format to cairn to keep them, or rdb-export-partial to yes to accept this")
+		}
 		if err != nil {
 			f.Fail(command.ErrorText(err))
 			n.Logger.Warn("failed to send an RDB file", "client", addr, "bytes", w.Bytes, "err", err)
@@ -94,7 +98,7 @@ func sendFile(c *command.Ctx) {
 		}
 		notice.Log(n.Logger, "sent an RDB file", "client", addr, "keys", w.Keys, "bytes", w.Bytes)
 		if w.Omitted > 0 {
-			n.Logger.Warn("the RDB file omits vector sets, which Redis cannot load from Cairn", "count", w.Omitted, "keys", w.OmittedNames)
+			n.Logger.Warn("the RDB file omits vector sets or idempotency IDs, as rdb-export-partial permits", "count", w.Omitted, "keys", w.OmittedNames)
 		}
 	}
 }

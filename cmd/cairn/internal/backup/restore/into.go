@@ -206,7 +206,7 @@ func (j *intoJob) send(l *load.Loader, activity string, source load.Records) (su
 func (j *intoJob) writeKeys(ctx context.Context, l *load.Loader, view *backupView) (written int64, err error) {
 	left := load.LeftOut{Chunks: l.ReplacesKeys()}
 	wants := func(e *rdb.Entry) bool {
-		if e.Part == rdb.PartFunctions {
+		if e.Part == rdb.PartFunctions || e.Part == rdb.PartCatalog {
 			return j.replacesDefinitions(view.selection)
 		}
 		selected := view.selection.has(int(e.Database), e.Key)
@@ -221,7 +221,7 @@ func (j *intoJob) writeKeys(ctx context.Context, l *load.Loader, view *backupVie
 			if err := yield([]string{"SELECT", "0"}); err != nil {
 				return err
 			}
-			snapshot := &load.Snapshot{Name: "the backup", Left: &left, Filter: wants, Prefix: j.to.Prefix}
+			snapshot := &load.Snapshot{Name: "the backup", Left: &left, Filter: wants, Prefix: j.to.Prefix, NoIndexes: true}
 			if err := view.shards[i].replay(ctx, snapshot, yield); err != nil {
 				return err
 			}

@@ -15,8 +15,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/cli/human"
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/loss"
 	"github.com/cairndb/cairn/cmd/cairn/internal/cli/progress"
-	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/indexdef"
 	"github.com/cairndb/cairn/engine/fsutil"
 	"github.com/cairndb/cairn/engine/rdb"
 	"github.com/cairndb/cairn/replication/backup"
@@ -24,7 +24,7 @@ import (
 
 // ToRDB restores into a scratch directory and exports it as a new RDB file. The scratch directory
 // is created in scratch, or next to the file if scratch is empty.
-func (j *Job) ToRDB(ctx context.Context, scratch, path string, format rdb.Format) error {
+func (j *Job) ToRDB(ctx context.Context, scratch, path string, format rdb.Format, losses *loss.Policy) error {
 	if err := j.loadListing(ctx); err != nil {
 		return err
 	}
@@ -46,15 +46,12 @@ func (j *Job) ToRDB(ctx context.Context, scratch, path string, format rdb.Format
 		fmt.Fprintf(j.req.Stdout, "%s already holds the restored data; %s would be written from it\n", j.dir, path)
 		return nil
 	}
-	w, err := j.writeRDB(ctx, format)
+	w, err := j.writeRDB(ctx, format, losses)
 	if err != nil {
 		return fmt.Errorf("%w (the downloaded data is in %s; run the same command again to resume)", err, j.dir)
 	}
 	fmt.Fprintf(j.req.Stdout, "%s has %d keys, %s; %s and later load it\n", path, w.Keys, human.Bytes(w.Bytes), w.Readers())
-	if err := os.RemoveAll(j.dir); err != nil || w.Omitted == 0 {
-		return err
-	}
-	return fmt.Errorf("%s omits %d vector sets, which Redis and Valkey cannot load from Cairn: %s", path, w.Omitted, w.OmittedNames)
+	return os.RemoveAll(j.dir)
 }
 
 // scratchName returns the name of the scratch directory. It is derived from the arguments, so that
@@ -66,7 +63,7 @@ func (j *Job) scratchName() string {
 }
 
 // writeRDB writes a temporary file and renames it, so that a partial RDB file is never visible.
-func (j *Job) writeRDB(ctx context.Context, format rdb.Format) (w rdb.FileStats, err error) {
+func (j *Job) writeRDB(ctx context.Context, format rdb.Format, losses *loss.Policy) (w rdb.FileStats, err error) {
 	o := storeOptions()
 	o.ReadOnly = true
 	store, err := backup.OpenRestored(j.dir, o) // the lock excludes other processes
@@ -74,13 +71,6 @@ func (j *Job) writeRDB(ctx context.Context, format rdb.Format) (w rdb.FileStats,
 		return w, err
 	}
 	defer func() { err = errors.Join(err, store.Close()) }()
-	indexes, err := indexdef.FromStore(store)
-	if err != nil {
-		return w, err
-	}
-	if len(indexes) > 0 { // a server without the search module rejects a file that has its records
-		fmt.Fprintf(j.req.Stderr, "note: an RDB file from Cairn holds no search indexes; cairn export --indexes writes the commands that create %s\n", indexdef.Names(indexes))
-	}
 	part := j.export + ".part"
 	file, err := os.Create(part)
 	if err != nil {
@@ -94,7 +84,11 @@ func (j *Job) writeRDB(ctx context.Context, format rdb.Format) (w rdb.FileStats,
 	counted := &countedFile{File: file}
 	stopBar := progress.NewBar(j.req.Stderr, "writing "+filepath.Base(j.export), "MiB", 0).Follow(&counted.written)
 	buffered := bufio.NewWriterSize(counted, 1<<20)
-	w, err = rdb.WriteFileAs(ctx, buffered, store, format)
+	if w, err = rdb.WriteFileAs(ctx, buffered, store, format); errors.Is(err, rdb.ErrOmits) {
+		if err = losses.Check(loss.Partial, "%s, which --rdb-format cairn keeps", w.Omissions()); err == nil {
+			w, err = rdb.WritePartialFile(ctx, buffered, store, format)
+		}
+	}
 	if err == nil {
 		err = buffered.Flush()
 	}

@@ -108,7 +108,7 @@ func (p *shardView) write(ctx context.Context, out io.Writer) (err error) {
 	if p.names != nil {
 		_, err = rdb.WriteKeys(ctx, out, p.store, p.names)
 	} else {
-		_, err = rdb.WriteFileAs(ctx, out, p.store, rdb.FormatNewest)
+		_, err = rdb.WriteFileAs(ctx, out, p.store, rdb.FormatCairn)
 	}
 	return err
 }

@@ -129,7 +129,6 @@ func Dictionaries(fields types.RDBReader) (commands [][]string, err error) {
 	if fields.Peek() == types.RDBEnd { // the record before the keys
 		return nil, nil
 	}
-	const termsPerCommand = 50_000
 	r := &reader{in: fields}
 	r.each(func() {
 		name := r.text()

@@ -1,13 +1,15 @@
 package indexdef
 
 import (
-	"github.com/cairndb/cairn/engine"
+	"slices"
+	"strings"
+
 	"github.com/cairndb/cairn/engine/search"
 	"github.com/cairndb/cairn/engine/search/index"
 )
 
 // FromStore returns the indexes that users have defined in a store.
-func FromStore(s *engine.Store) (all []Definition, err error) {
+func FromStore(s index.Catalog) (all []Definition, err error) {
 	entries, err := index.StoredEntries(s)
 	if err != nil {
 		return nil, err
@@ -29,3 +31,25 @@ func FromStore(s *engine.Store) (all []Definition, err error) {
 	}
 	return all, nil
 }
+
+// StoredDictionaries calls yield with the commands that fill the spelling dictionaries of a store.
+func StoredDictionaries(s index.Catalog, yield func(db int, args []string) error) error {
+	entries, err := index.StoredEntries(s)
+	if err != nil {
+		return err
+	}
+	for _, e := range entries {
+		name, isDictionary := strings.CutPrefix(e.Name, index.DictionaryPrefix)
+		if !isDictionary || e.Deleted {
+			continue
+		}
+		for terms := range slices.Chunk(e.Args, termsPerCommand) {
+			if err := yield(e.DB, append([]string{"FT.DICTADD", name}, terms...)); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+const termsPerCommand = 50_000

@@ -8,6 +8,7 @@ import (
 	"io"
 	"strconv"
 
+	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/indexdef"
 	"github.com/cairndb/cairn/engine/rdb"
 )
 
@@ -25,6 +26,8 @@ type Snapshot struct {
 
 	Filter func(*rdb.Entry) bool // selects the keys to load; nil selects all
 	Prefix string                // prepended to each key
+	// NoIndexes is set if the caller defines the search indexes of a file that Cairn has written.
+	NoIndexes bool
 }
 
 // openSnapshot checks the header of the RDB data in buffered, which reads from source.
@@ -108,6 +111,8 @@ func (r *Snapshot) emit(e *rdb.Entry, yield func([]string) error) error {
 		return yield([]string{refetchRecord, e.Key})
 	}
 	switch e.Part {
+	case rdb.PartCatalog:
+		return r.catalog(e, yield)
 	case rdb.PartCommand, rdb.PartFunctions:
 		if e.Part == rdb.PartCommand {
 			r.beforeCommands()
@@ -130,6 +135,25 @@ func (r *Snapshot) emit(e *rdb.Entry, yield func([]string) error) error {
 	}
 	r.sent = true
 	return yield(args)
+}
+
+// catalog yields the commands for the search indexes and spelling dictionaries of a Cairn node.
+func (r *Snapshot) catalog(e *rdb.Entry, yield func([]string) error) error {
+	indexes, err := indexdef.FromStore(e)
+	if err != nil {
+		return fmt.Errorf("%s, %w", r.Name, err)
+	}
+	if !r.NoIndexes {
+		if err := IndexRecords(indexes)(yield); err != nil {
+			return err
+		}
+	}
+	return indexdef.StoredDictionaries(e, func(db int, args []string) error {
+		if err := r.selectDB(uint64(db), yield); err != nil {
+			return err
+		}
+		return yield(args)
+	})
 }
 
 // longValue yields the commands for a value that is read in parts.
@@ -198,7 +222,7 @@ func (r *Snapshot) loadable(e *rdb.Entry) bool {
 		r.Left.fail("values of the module type "+e.Module, e.Key)
 	case rdb.PartUnsupported:
 		r.Left.fail(e.Unsupported, e.Key)
-	case rdb.PartFunctions:
+	case rdb.PartFunctions, rdb.PartCatalog:
 		return true
 	default:
 		if e.ExpireAt != 0 && r.Left.hasExpired(e.ExpireAt) && !r.Left.replay && !r.File.AOFBase {

@@ -3,6 +3,7 @@ package record
 import (
 	"unicode/utf8"
 
+	"github.com/cairndb/cairn/engine/rdb"
 	"github.com/cairndb/cairn/engine/types"
 )
 
@@ -26,8 +27,9 @@ type Builder struct {
 	splitter splitter
 	opaque   bool // text is a payload
 
-	group    Group // the current group and consumer, without their contents
-	consumer Consumer
+	group       Group // the current group and consumer, without their contents
+	consumer    Consumer
+	idempotency rdb.Idempotency
 }
 
 // NewBuilder starts the value of head, which has the database, key, type and expiry. emit may keep
@@ -167,6 +169,23 @@ func (b *Builder) Pending(id types.StreamID, delivered int64, count uint64) erro
 	}
 	c := &g.Consumers[len(g.Consumers)-1]
 	c.Pending = append(c.Pending, Pending{ID: id, Delivered: delivered, Deliveries: count})
+	return err
+}
+
+// Idempotency implements rdb.Visitor.
+func (b *Builder) Idempotency(m rdb.Idempotency) error {
+	err := b.reserve(2 * objectOverhead)
+	b.idempotency, b.r.Idempotency = m, &Idempotency{Idempotency: m}
+	return err
+}
+
+// IdempotencyRecord implements rdb.Visitor.
+func (b *Builder) IdempotencyRecord(r types.IdempotencyRecord) error {
+	err := b.reserve(2*objectOverhead + timeOverhead)
+	if b.r.Idempotency == nil {
+		b.r.Idempotency = &Idempotency{Idempotency: b.idempotency}
+	}
+	b.r.Idempotency.Records = append(b.r.Idempotency.Records, r)
 	return err
 }
 

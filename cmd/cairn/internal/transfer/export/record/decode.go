@@ -20,8 +20,8 @@ var members = append([]string{
 	"field_expires_at", "member_expires_at", "key_encoding", "value_encoding",
 }, typeMembers...)
 
-// typeMembers are the members of time series, arrays and JSON documents.
-var typeMembers = []string{"series", "next_index", "continues"}
+// typeMembers are the members of streams, time series, arrays and JSON documents.
+var typeMembers = []string{"idempotency", "series", "next_index", "continues"}
 
 var synonyms = map[string]string{
 	"database": "db", "expiresat": "expires_at", "expire_at": "expires_at", "ttl_seconds": "ttl", "ttl_(seconds)": "ttl",
@@ -264,9 +264,9 @@ func (d *decoder) record(o object) *Record {
 		return r
 	}
 	d.value(r, o)
-	for _, name := range []string{"field_expires_at", "member_expires_at", "stream", "groups", "series", "next_index", "continues"} {
+	for _, name := range []string{"field_expires_at", "member_expires_at", "stream", "groups", "idempotency", "series", "next_index", "continues"} {
 		switch {
-		case !o.has(name), r.Type == TypeStream && (name == "stream" || name == "groups"):
+		case !o.has(name), r.Type == TypeStream && (name == "stream" || name == "groups" || name == "idempotency"):
 		case r.Type == TypeSeries && name == "series", r.Type == TypeArray && name == "next_index", r.Type == TypeJSON && name == "continues":
 		case (r.Type == TypeHash || r.Type == TypeSet) && name == expiriesName(r.Type):
 			d.elementExpiries(r, o.get(name))
@@ -380,6 +380,26 @@ func (d *decoder) stream(r *Record, o object) {
 		}
 		r.Groups = append(r.Groups, g)
 	}
+	if o.has("idempotency") {
+		r.Idempotency = d.idempotency(o.get("idempotency"))
+	}
+}
+
+func (d *decoder) idempotency(n *node) *Idempotency {
+	o := d.object(n, "duration", "maxsize", "added", "duplicates", "ids")
+	m := &Idempotency{
+		Seconds: d.unsigned(o.get("duration")), Most: d.unsigned(o.get("maxsize")),
+		Added: d.unsigned(o.get("added")), Repeated: d.unsigned(o.get("duplicates")),
+	}
+	for _, item := range d.optional(o.get("ids")) {
+		fields := d.object(&item, "digest", "id", "added_at")
+		key, ok := types.ParseIdempotencyKey([]byte(d.base64(fields.get("digest"))))
+		if !ok {
+			d.expected(fields.get("digest"), "a digest from cairn export")
+		}
+		m.Records = append(m.Records, types.IdempotencyRecord{Key: key, ID: d.id(fields.get("id")), At: d.time(fields.get("added_at"))})
+	}
+	return m
 }
 
 func (d *decoder) consumer(n *node) Consumer {

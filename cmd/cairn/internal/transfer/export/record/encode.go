@@ -73,6 +73,10 @@ func (r *Record) appendDetails(dst []byte) []byte {
 	if len(r.Groups) > 0 {
 		dst = appendArray(append(dst, `,"groups":`...), r.Groups, appendGroup)
 	}
+	if m := r.Idempotency; m != nil {
+		dst = fmt.Appendf(dst, `,"idempotency":{"duration":%d,"maxsize":%d,"added":%d,"duplicates":%d,"ids":`, m.Seconds, m.Most, m.Added, m.Repeated)
+		dst = append(appendArray(dst, m.Records, appendIdempotencyRecord), '}')
+	}
 	if r.Series != nil {
 		dst = r.Series.appendJSON(append(dst, `,"series":`...))
 	}
@@ -110,6 +114,11 @@ func appendEntry(dst []byte, e Entry) []byte {
 		return append(appendPairs(dst, n, name, value), '}')
 	}
 	return append(appendMap(dst, n, name, value), '}')
+}
+
+func appendIdempotencyRecord(dst []byte, r types.IdempotencyRecord) []byte {
+	dst = base64.StdEncoding.AppendEncode(append(dst, `{"digest":"`...), r.Key.Bytes())
+	return append(appendTime(fmt.Appendf(dst, `","id":"%s","added_at":`, r.ID), r.At), '}')
 }
 
 func appendGroup(dst []byte, g Group) []byte {

@@ -63,15 +63,16 @@ type Record struct {
 	Part int
 	More bool // another part follows
 
-	Text      string    // of a string or a JSON document
-	Continues int       // the number of a document's containers that the previous part has left open
-	Elements  []Element // of a collection, an array, a time series or a filter
-	Series    *Series   // in the first part of a time series
-	NextIndex string    // in one part of an array: the index for ARINSERT, unless it is 0
-	Stream    *Stream   // in the first part of a stream
-	Groups    []Group   // a group or consumer is repeated if it continues in the next part
-	Entries   []Entry
-	Dump      string // the DUMP payload of a value without a readable form, or a piece of it
+	Text        string       // of a string or a JSON document
+	Continues   int          // the number of a document's containers that the previous part has left open
+	Elements    []Element    // of a collection, an array, a time series or a filter
+	Series      *Series      // in the first part of a time series
+	NextIndex   string       // in one part of an array: the index for ARINSERT, unless it is 0
+	Stream      *Stream      // in the first part of a stream
+	Groups      []Group      // a group or consumer is repeated if it continues in the next part
+	Idempotency *Idempotency // its limits and totals are repeated if it continues in the next part
+	Entries     []Entry
+	Dump        string // the DUMP payload of a value without a readable form, or a piece of it
 }
 
 // Element is an element of a list, a member of a set or sorted set, or a field of a hash. The name
@@ -88,6 +89,12 @@ type Element struct {
 type Stream struct {
 	LastID, MaxDeletedID types.StreamID
 	EntriesAdded         uint64
+}
+
+// Idempotency is the state with which a stream detects repeated entries.
+type Idempotency struct {
+	rdb.Idempotency
+	Records []types.IdempotencyRecord
 }
 
 // Entry is an entry of a stream.
@@ -135,6 +142,12 @@ func (r *Record) VisitStream(to rdb.StreamVisitor) (err error) {
 	}
 	for i := 0; i < len(r.Groups) && err == nil; i++ {
 		err = r.Groups[i].visit(to)
+	}
+	if m := r.Idempotency; m != nil && err == nil {
+		err = to.Idempotency(m.Idempotency)
+		for i := 0; i < len(m.Records) && err == nil; i++ {
+			err = to.IdempotencyRecord(m.Records[i])
+		}
 	}
 	for i := 0; i < len(r.Entries) && err == nil; i++ {
 		id, _ := ParseID(r.Entries[i].ID)
