@@ -25,7 +25,7 @@ const maxIterationTime = 30 * time.Millisecond
 
 // skippedCommands would end the test, change the server's role or reply mode, or send one reply per
 // argument.
-var skippedCommands = strings.Fields(`subscribe psubscribe ssubscribe unsubscribe punsubscribe sunsubscribe auth cairn.cut|begin cairn.load cairn.loadchunk cairn.replace cairn.sync clusterscan client|kill client|pause client|reply debug exec failover flushall flushdb migrate monitor multi object|freq psync quit replicaof reset select
+var skippedCommands = strings.Fields(`subscribe psubscribe ssubscribe unsubscribe punsubscribe sunsubscribe auth cairn.cut|begin cairn.keys|snapshot cairn.load cairn.loadchunk cairn.replace cairn.sync clusterscan client|kill client|pause client|reply debug exec failover flushall flushdb migrate monitor multi object|freq psync quit replicaof reset select
 	shutdown slaveof swapdb sync cluster|reset cluster|meet`)
 
 // loopCommands may run on the event loop even if their value is large. Before adding a command,

@@ -13,6 +13,7 @@ import (
 	"syscall"
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/cli/human"
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/loss"
 	"github.com/cairndb/cairn/cmd/cairn/internal/cli/progress"
 	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/export"
 	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/export/record"
@@ -32,6 +33,9 @@ type exportCmd struct {
 
 	Indexes string `placeholder:"FILE" type:"path" help:"Also write the definitions of search indexes to this file, as commands for cairn load."`
 
+	Partial    bool `help:"Succeed even if matching keys are omitted, such as those that the user may not read or that a table cannot hold."`
+	NoSnapshot bool `help:"Scan the nodes instead of reading a snapshot. Each key is then as it was at some time during the export."`
+
 	tableFlags   `embed:""`
 	changeFlags  `embed:""`
 	passwordFlag `embed:""`
@@ -42,9 +46,9 @@ type exportCmd struct {
 func (exportCmd) Help() string {
 	return `Each key becomes one line, with its type, value, expiry and database; a large value continues over several lines. cairn load reads this back, as JSON Lines or CSV. CSV cells that a spreadsheet would run as formulas get a leading apostrophe, which cairn load removes.
 
-With --table, or in Parquet, each hash or JSON object becomes a row, with a column for each field. Matching keys of other types are counted, and the exit code is 1 unless you pass --partial. For exact values in programs such as DuckDB, write Parquet, or CSV with --verbatim.
+With --table, or in Parquet, each hash or JSON object becomes a row, with a column for each field. Matching keys of other types make the export fail, unless you pass --partial. For exact values in programs such as DuckDB, write Parquet, or CSV with --verbatim.
 
-A live export is throttled, and continues across failovers and slot moves. It is not a snapshot: each key is as it was at some time during the export. For a consistent export, use --at. The exit code is 1 if the user may not read all matching keys, or if a value above 8 MiB changed while it was read. If the keys go to standard output, --json prints its summary to standard error.
+A live export is throttled, and reads a snapshot of all shards at one instant. It fails if the user may not read all matching keys. If the keys go to standard output, --json prints its summary to standard error.
 
   cairn export 7000 --match 'user:*'
   cairn export 7000 --match 'user:*' -o users.jsonl
@@ -88,19 +92,14 @@ func (c *exportCmd) Run(out *output, access *accessFlags) error {
 	report := exportReport{Match: c.Match, Format: o.Format, Output: c.Output, DryRun: c.DryRun}
 	err = c.withIndexes(&report, func() error {
 		return c.deliver(out, func(w io.Writer) error {
-			if err := c.export(ctx, out, access, o, w, &report); err != nil || !c.replacesData() {
-				return err
-			}
-			if err := report.Incomplete(); err != nil {
-				return fmt.Errorf("%w, so it does not replace an existing file", err)
-			}
-			return nil
+			return c.export(ctx, out, access, o, w, &report)
 		})
 	})
-	if err == nil {
-		return errors.Join(c.print(out, &report), report.Incomplete())
-	}
 	switch {
+	case err == nil:
+		return c.print(out, &report)
+	case c.JSON && errors.As(err, new(*loss.Error)): // its fields identify the cause
+		err = errors.Join(err, c.print(out, &report))
 	case errors.Is(err, syscall.EPIPE): // the reader, such as head, has seen enough
 		return errReported
 	case ctx.Err() != nil:
@@ -112,19 +111,14 @@ func (c *exportCmd) Run(out *output, access *accessFlags) error {
 	return err
 }
 
-// replacesData reports whether the output is a file that may hold an earlier, complete export.
-func (c *exportCmd) replacesData() bool {
-	info, err := os.Stat(c.Output)
-	return err == nil && !c.DryRun && info.Mode().IsRegular() && info.Size() > 0
-}
-
 func (c *exportCmd) fromBackup() bool { return c.At != "" || c.BackupURL != "" || isBackupURL(c.Addr) }
 
 func (c *exportCmd) options(out *output) (o export.Options, err error) {
 	if c.Output == "-" {
 		c.Output = ""
 	}
-	o = export.Options{Match: c.Match, Databases: c.DB, Definitions: c.Indexes != "", Partial: c.Partial}
+	o = export.Options{Match: c.Match, Databases: c.DB, Definitions: c.Indexes != "", TempDir: c.Scratch}
+	o.Losses = out.policy(map[loss.Option]bool{loss.Partial: c.Partial, loss.NoSnapshot: c.NoSnapshot})
 	if o.Format, err = c.format(); err != nil {
 		return o, err
 	}
@@ -136,8 +130,8 @@ func (c *exportCmd) options(out *output) (o export.Options, err error) {
 		return o, usageError("--db: a database number cannot be negative")
 	case c.Indexes == "-", c.Indexes != "" && filepath.Clean(c.Indexes) == filepath.Clean(c.Output):
 		return o, usageError("--indexes %s: the definitions need a file of their own", c.Indexes)
-	case !c.fromBackup() && (len(c.Branch) > 0 || c.Scratch != "" && o.Table == nil):
-		return o, usageError("--branch and --scratch require --at")
+	case !c.fromBackup() && len(c.Branch) > 0:
+		return o, usageError("--branch requires --at")
 	case c.Rate == nil:
 	case *c.Rate < 0:
 		return o, usageError("--rate %d: expected a number of keys per second, or 0 for no limit", *c.Rate)
@@ -215,7 +209,7 @@ func (c *exportCmd) quiet(out *output) bool {
 	return err != nil || !info.Mode().IsRegular()
 }
 
-// showProgress sets the callbacks of o. A live export has a bar for each database.
+// showProgress sets the callbacks of o. A scan has a bar for each database.
 func (c *exportCmd) showProgress(out *output, o *export.Options) (end func()) {
 	var mu sync.Mutex
 	var bar *progress.Bar
@@ -233,7 +227,7 @@ func (c *exportCmd) showProgress(out *output, o *export.Options) (end func()) {
 			bar.End()
 		}
 	}
-	switch barDB := -1; {
+	switch barDB := 0; {
 	case c.quiet(out):
 	case c.fromBackup():
 		bar = progress.NewBar(out.stderr, "Exporting", "keys", 0)
@@ -242,9 +236,12 @@ func (c *exportCmd) showProgress(out *output, o *export.Options) (end func()) {
 		o.Scanned = func(db int, done, total int64) {
 			mu.Lock()
 			defer mu.Unlock()
-			if db != barDB {
-				end()
-				barDB, bar = db, progress.NewBar(out.stderr, fmt.Sprintf("Scanning database %d", db), "keys", total)
+			if bar == nil || db != barDB {
+				label := "Reading the snapshot"
+				if end(); db != export.AllDatabases {
+					label = fmt.Sprintf("Scanning database %d", db)
+				}
+				barDB, bar = db, progress.NewBar(out.stderr, label, "keys", total)
 			}
 			bar.Set(done)
 		}
@@ -253,16 +250,11 @@ func (c *exportCmd) showProgress(out *output, o *export.Options) (end func()) {
 }
 
 func (c *exportCmd) printNotes(out *output, r *exportReport) {
-	for _, key := range r.Changed {
-		fmt.Fprintf(out.stderr, "warning: the large key %s changed while it was read\n", textfile.Quote(string(key)))
-	}
 	var notes []string
 	switch {
 	case c.JSON:
 	case r.Table != nil:
-		if notes = r.Table.Notes; c.Partial && len(r.Omitted) > 0 {
-			notes = append(notes, r.Omissions())
-		}
+		notes = r.Table.Notes
 	case len(r.Indexes) > 0:
 		notes = append(notes, "the export has only keys; --indexes FILE also writes the search indexes "+indexdef.Names(r.Definitions))
 	}
@@ -297,7 +289,7 @@ func (c *exportCmd) print(out *output, r *exportReport) error {
 	if c.Indexes != "" {
 		text += fmt.Sprintf(", and %s to %s", human.Count(len(r.Definitions), "search index", "search indexes"), c.Indexes)
 	}
-	if r.Keys == 0 && len(r.Omitted) == 0 && r.Incomplete() == nil {
+	if r.Keys == 0 && len(r.Omitted) == 0 && r.Denied == 0 && !r.DeniedDatabases {
 		text += fmt.Sprintf(": no key matches %s", textfile.Quote(c.Match))
 		if len(c.DB) > 0 {
 			text += " in the databases of --db"

@@ -20,7 +20,6 @@ type tableFlags struct {
 	KeyColumn   string   `group:"Table flags" placeholder:"NAME" help:"The name of the column for the keys, or none (default: _key)."`
 	Verbatim    bool     `group:"Table flags" help:"Write text exactly as stored. CSV gets no apostrophes before formulas, and Parquet infers no types from text."`
 	EmptyAsNull *bool    `group:"Table flags" negatable:"" help:"Write empty fields as null (default: only in Parquet, for hashes without missing fields, as loaded from CSV)."`
-	Partial     bool     `group:"Table flags" help:"Succeed even if matching keys of other types are omitted."`
 }
 
 // formatsByExtension has the formats that Cairn writes, by name and by file extension.
@@ -77,8 +76,8 @@ func (c *exportCmd) format() (record.Format, error) {
 // tableOptions returns nil unless the export is a table. terminal is set if it goes to a terminal.
 func (c *exportCmd) tableOptions(format record.Format, terminal bool) (*table.Options, error) {
 	switch isTable := c.Table || format == record.Parquet; {
-	case !isTable && (len(c.Columns) > 0 || c.KeyColumn != "" || c.Verbatim || c.EmptyAsNull != nil || c.Partial):
-		return nil, usageError("--columns, --key-column, --verbatim, --empty-as-null and --partial require --table")
+	case !isTable && (len(c.Columns) > 0 || c.KeyColumn != "" || c.Verbatim || c.EmptyAsNull != nil):
+		return nil, usageError("--columns, --key-column, --verbatim and --empty-as-null require --table")
 	case !isTable:
 		return nil, nil
 	case format == record.JSONL:

@@ -138,7 +138,7 @@ func TestFileCorruption(t *testing.T) {
 		"between":              {"REDIS0079\xff", "version 79"},
 		"compressed":           {"VCS\x01\x01\x00\x01....", "whole-file RDB compression is not supported"},
 		"no digits":            {"REDIS00x1\xff", "not an RDB file header"},
-		"unknown kind":         {"REDIS0011\x63\x01a\x01b", "byte 10, after 0 keys: 99 is neither"},
+		"unknown kind":         {"REDIS0011\x62\x01a\x01b", "byte 10, after 0 keys: 98 is neither"},
 		"old module value":     {"REDIS0008\x06\x01a\x01b", "release candidates"},
 		"invalid encoding":     {"REDIS0011\x00\x01a\xc7", `in the value of "a": invalid string encoding 0xc7`},
 		"missing length":       {"REDIS0011\x01\x01a\xc0" + strings.Repeat("x", 9), "expected a length, found 0xc0"},

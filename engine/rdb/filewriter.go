@@ -252,10 +252,10 @@ func (f *fileWriter) versionOfStream(k engine.Key) (version int, err error) {
 		return Version, err
 	}
 	m, err := openIdempotency(s, f.txn.Now())
-	if m.retained > 0 || m.hasLimits() && f.Format == FormatValkey {
+	if m.retained > 0 || m.HasLimits() && f.Format == FormatValkey {
 		f.omit(k.Name)
 	}
-	if m.hasLimits() && f.Format == FormatRedis {
+	if m.HasLimits() && f.Format == FormatRedis {
 		return idempotencyVersion, err
 	}
 	return Version, err

@@ -48,14 +48,14 @@ func openIdempotency(s *types.Stream, now int64) (m storedIdempotency, err error
 	return m, err
 }
 
-// hasLimits reports whether the stream has limits that a new one would lack.
-func (m Idempotency) hasLimits() bool {
+// HasLimits reports whether the stream has limits that a new one would lack.
+func (m Idempotency) HasLimits() bool {
 	return m.Seconds > 0 && m.Most > 0 && (m.Seconds != defaultIdempotencySeconds || m.Most != defaultIdempotencyKeys)
 }
 
 // visit passes the state to a visitor, unless a stream without it would behave the same.
 func (m *storedIdempotency) visit(to StreamVisitor) error {
-	if m.retained == 0 && !m.hasLimits() {
+	if m.retained == 0 && !m.HasLimits() {
 		return nil
 	}
 	failed := to.Idempotency(m.Idempotency)
@@ -75,7 +75,7 @@ func (w *writer) streamKind(m *storedIdempotency) byte {
 	case m.retained > 0 && !w.foreign:
 		w.version = max(w.version, redisVersion)
 		return kindStreamCairn
-	case m.hasLimits() && !w.valkey:
+	case m.HasLimits() && !w.valkey:
 		w.version = max(w.version, idempotencyVersion)
 		return kindStream4
 	case w.file != nil && w.version >= sharedVersion:

@@ -1,10 +1,12 @@
 package rdb
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -43,6 +45,28 @@ const (
 // TakeSnapshot returns a snapshot of s. fs is the file system that holds s, or nil for the
 // operating system's.
 func TakeSnapshot(ctx context.Context, s *engine.Store, fs vfs.FS) (_ *Snapshot, err error) {
+	p, err := PrepareSnapshot(ctx, s, fs)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, p.Close()) }()
+	return p.Open(ctx)
+}
+
+// PendingSnapshot is a snapshot whose point in time can still be advanced. Advancing is quick, so
+// several stores can choose the same instant.
+type PendingSnapshot struct {
+	s          *engine.Store
+	fs         vfs.FS
+	checkpoint *engine.Checkpoint
+
+	at   engine.Offset
+	link uint32 // of the log at that offset
+	now  time.Time
+}
+
+// PrepareSnapshot is the slow first step of TakeSnapshot. Close must be called.
+func PrepareSnapshot(ctx context.Context, s *engine.Store, fs vfs.FS) (*PendingSnapshot, error) {
 	if fs == nil {
 		fs = vfs.Default
 	}
@@ -50,14 +74,53 @@ func TakeSnapshot(ctx context.Context, s *engine.Store, fs vfs.FS) (_ *Snapshot,
 	if err != nil {
 		return nil, err
 	}
-	defer func() { err = errors.Join(err, c.Close()) }()
+	p := &PendingSnapshot{s: s, fs: fs, checkpoint: c, at: c.Until, now: time.UnixMilli(c.Wall)}
+	if p.link, err = s.Log().LinkAt(p.at); err != nil {
+		return nil, errors.Join(err, c.Close())
+	}
+	return p, nil
+}
+
+// Advance moves the snapshot to the store's current state, and returns its log offset.
+func (p *PendingSnapshot) Advance() (engine.Offset, error) {
+	at, now := p.s.End(), time.Now()
+	if _, err := p.s.Log().Flush(); err != nil {
+		return 0, err
+	}
+	link, err := p.s.Log().LinkAt(at)
+	if err = cmp.Or(err, p.checkLog()); err != nil {
+		return 0, err
+	}
+	p.at, p.link, p.now = at, link, now
+	return at, nil
+}
+
+// checkLog fails if replication has discarded writes that the snapshot includes.
+func (p *PendingSnapshot) checkLog() error {
+	link, err := p.s.Log().LinkAt(p.at)
+	if err == nil && link != p.link {
+		err = errors.New("rdb: the log was rewound during the snapshot")
+	}
+	return err
+}
+
+// Open returns the snapshot once its writes are durable. Its clock is stopped, so nothing in it
+// expires. Open can be called once.
+func (p *PendingSnapshot) Open(ctx context.Context) (_ *Snapshot, err error) {
+	if err := p.s.WaitStable(ctx, p.at); err != nil {
+		return nil, err
+	}
+	fs, c := p.fs, p.checkpoint
 	checkpoints := fs.PathDir(c.Dir)
-	st := &Snapshot{At: c.Until, fs: fs, dir: fs.PathJoin(checkpoints, snapshotPrefix+fs.PathBase(c.Dir))}
-	if err := st.assemble(s.Log(), c, fs.PathJoin(fs.PathDir(checkpoints), versionFile)); err != nil {
+	st := &Snapshot{At: p.at, fs: fs, dir: fs.PathJoin(checkpoints, snapshotPrefix+fs.PathBase(c.Dir))}
+	err = st.assemble(p.s.Log(), c, fs.PathJoin(fs.PathDir(checkpoints), versionFile))
+	if err = cmp.Or(err, p.checkLog()); err != nil {
 		return nil, errors.Join(err, fs.RemoveAll(st.dir))
 	}
+	c.ReleaseLog()
 	st.Store, err = engine.Open(st.dir, engine.Options{
-		FS: fs, ReadOnly: true, Databases: s.Databases(), CacheBytes: snapshotCacheBytes, RecordCacheBytes: -1, MemTables: 2,
+		FS: fs, ReadOnly: true, Databases: p.s.Databases(), CacheBytes: snapshotCacheBytes, RecordCacheBytes: -1, MemTables: 2,
+		Now: func() time.Time { return p.now },
 	})
 	if err != nil {
 		return nil, errors.Join(err, fs.RemoveAll(st.dir))
@@ -68,7 +131,10 @@ func TakeSnapshot(ctx context.Context, s *engine.Store, fs vfs.FS) (_ *Snapshot,
 	return st, nil
 }
 
-// assemble builds a data directory from the checkpoint and its part of the log.
+// Close releases the checkpoint. It does not affect an opened Snapshot.
+func (p *PendingSnapshot) Close() error { return p.checkpoint.Close() }
+
+// assemble builds a data directory from the checkpoint and the log up to st.At.
 func (st *Snapshot) assemble(from *wal.Log, c *engine.Checkpoint, version string) error {
 	if err := st.fs.MkdirAll(st.dir, 0o755); err != nil {
 		return err
@@ -83,7 +149,7 @@ func (st *Snapshot) assemble(from *wal.Log, c *engine.Checkpoint, version string
 	if err != nil {
 		return err
 	}
-	return errors.Join(copyLog(log, from, c.Until), log.Close())
+	return errors.Join(copyLog(log, from, st.At), log.Close())
 }
 
 // copyLog copies records from one log to another, up to the offset until.

@@ -73,7 +73,7 @@ func (t *streamTail) visitor(key string) *streamVisitor {
 			return nil
 		},
 		idempotency: func(m Idempotency) error {
-			if t.idempotency = m; m.hasLimits() {
+			if t.idempotency = m; m.HasLimits() {
 				t.commands = append(t.commands, []string{"XCFGSET", key,
 					"IDMP-DURATION", strconv.FormatUint(m.Seconds, 10), "IDMP-MAXSIZE", strconv.FormatUint(m.Most, 10)})
 			}

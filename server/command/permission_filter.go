@@ -1,19 +1,37 @@
 package command
 
-import "github.com/cairndb/cairn/server/acl"
+import (
+	"strconv"
+
+	"github.com/cairndb/cairn/server/acl"
+)
 
 // KeyFilter is for commands that find their keys in the data. It returns a function that reports
 // whether the session's user may read or write a key with the named command. If the user may not run
 // that command at all, it returns the error reply instead.
 func (c *Ctx) KeyFilter(name string, write bool) (allowed func(key []byte) bool, refusal string) {
+	return c.KeyFilterIn(c.DB, name, write)
+}
+
+// KeyFilterIn is like KeyFilter for any database, which the user must also be able to select. The
+// function remains valid after the handler has returned.
+func (c *Ctx) KeyFilterIn(db int, name string, write bool) (allowed func(key []byte) bool, refusal string) {
 	perms := c.user.Permissions()
 	if perms.All() {
 		return func([]byte) bool { return true }, ""
 	}
+	if db != c.DB {
+		cmd := c.table.byFullName["select"]
+		q := cmd.aclTemplate
+		q.Args, q.Databases = [][]byte{[]byte("select"), []byte(strconv.Itoa(db))}, []acl.Database{{ID: db, At: 1}}
+		if reason, _ := perms.Check(&q); reason != acl.Allowed {
+			return nil, "NOPERM " + DenialText(reason, c.user, cmd)
+		}
+	}
 	cmd := c.table.byFullName[name]
 	q := cmd.aclTemplate
 	q.Args = [][]byte{[]byte(name), nil}
-	q.Databases = []acl.Database{{ID: c.DB}}
+	q.Databases = []acl.Database{{ID: db}}
 	if reason, _ := perms.Check(&q); reason != acl.Allowed {
 		return nil, "NOPERM " + DenialText(reason, c.user, cmd)
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/cairndb/cairn/cluster"
 	"github.com/cairndb/cairn/engine/rdb"
 	"github.com/cairndb/cairn/replication/throttle"
 	"github.com/cairndb/cairn/server/config"
@@ -20,13 +21,14 @@ import (
 // RDBSender sends RDB files to clients one at a time, because each transfer uses memory and keeps
 // files that compactions have replaced on disk.
 type RDBSender struct {
-	turn   chan struct{}
-	ctx    context.Context
-	cancel context.CancelFunc
+	turn    chan struct{}
+	exports chan struct{} // see WithSnapshot
+	ctx     context.Context
+	cancel  context.CancelFunc
 }
 
 func newRDBSender() *RDBSender {
-	s := &RDBSender{turn: make(chan struct{}, 1)}
+	s := &RDBSender{turn: make(chan struct{}, 1), exports: make(chan struct{}, maxExports)}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	return s
 }
@@ -46,11 +48,7 @@ func (s *RDBSender) Send(n *Node, f *RDBTransfer) (w rdb.FileStats, err error) {
 	case <-ctx.Done():
 		return w, context.Cause(ctx)
 	}
-	var fs vfs.FS
-	if n.StoreOptions != nil {
-		fs = n.StoreOptions().FS
-	}
-	still, err := rdb.TakeSnapshot(ctx, n.CurrentStore(), fs)
+	still, err := rdb.TakeSnapshot(ctx, n.CurrentStore(), n.storeFS())
 	if err != nil {
 		return w, err
 	}
@@ -62,6 +60,36 @@ func (s *RDBSender) Send(n *Node, f *RDBTransfer) (w rdb.FileStats, err error) {
 		_, err = f.Write([]byte(f.mark))
 	}
 	return w, errors.Join(err, still.Close())
+}
+
+// storeFS returns the file system of the store, or nil for the operating system's.
+func (n *Node) storeFS() vfs.FS {
+	if n.StoreOptions == nil {
+		return nil
+	}
+	return n.StoreOptions().FS
+}
+
+// maxExports limits the snapshots that exports hold. Exports do not take turns, because each needs
+// snapshots of all shards at once.
+const maxExports = 4
+
+// WithSnapshot prepares a snapshot for the export on conn, and calls fn with it. The connection is
+// closed, and fn's context canceled, when the node stops.
+func (n *Node) WithSnapshot(conn net.Conn, fn func(context.Context, *rdb.PendingSnapshot) error) (err error) {
+	s := n.Replication.RDB
+	defer context.AfterFunc(s.ctx, func() { _ = conn.Close() })()
+	select {
+	case s.exports <- struct{}{}:
+		defer func() { <-s.exports }()
+	default:
+		return cluster.TryAgain("Too many exports are running")
+	}
+	pending, err := rdb.PrepareSnapshot(s.ctx, n.CurrentStore(), n.storeFS())
+	if err != nil {
+		return err
+	}
+	return errors.Join(fn(s.ctx, pending), pending.Close())
 }
 
 // Close stops replication and all RDB transfers.

@@ -116,12 +116,6 @@ func (c *Console) planExport(ctx context.Context, s *session, want jobRequest) (
 		if err == nil {
 			j.logf("Exported %s, %s.", human.Count(int(result.Keys), "key", "keys"), human.Bytes(result.Bytes))
 		}
-		if result.Denied > 0 {
-			j.logf("Omitted %s that this user may not read.", human.Count(int(result.Denied), "matching key", "matching keys"))
-		}
-		for _, name := range result.Changed {
-			j.logf("%s changed while it was exported.", human.Word(string(name)))
-		}
 		return err
 	}}, nil
 }

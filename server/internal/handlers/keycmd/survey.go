@@ -9,6 +9,7 @@ import (
 	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/server/command"
 	"github.com/cairndb/cairn/server/glob"
+	"github.com/cairndb/cairn/server/node"
 	"github.com/cairndb/cairn/server/resp"
 )
 
@@ -192,7 +193,7 @@ func (s *step) route() (to uint64, migratingTo, refusal string) {
 		return 0, "", resp.ErrSlotUnserved
 	case !view.Owns(slot) && (!s.importing || !view.Importing(slot)):
 		return 0, "", fmt.Sprintf("MOVED %d %s", slot, owner.Endpoint(c.Secure))
-	case !servesReads(c, view):
+	case !servesReads(c.Node, view):
 		return 0, "", resp.ErrClusterDown
 	case c.Node.Store.IsImporting(slot):
 		return 0, "", resp.ErrSlotMoving
@@ -210,8 +211,8 @@ func (s *step) route() (to uint64, migratingTo, refusal string) {
 }
 
 // servesReads reports whether the node's data is current: a cluster node must hold its lease.
-func servesReads(c *command.Ctx, view *cluster.View) bool {
-	return !view.Enabled() || (view.Up() || view.ReadsWhenDown()) && c.Node.Serving() && c.Node.Cluster.Leads()
+func servesReads(n *node.Node, view *cluster.View) bool {
+	return !view.Enabled() || (view.Up() || view.ReadsWhenDown()) && n.Serving() && n.Cluster.Leads()
 }
 
 // history identifies the node's sequence of writes to the session's database. It changes with any
@@ -242,7 +243,7 @@ func intField(out *resp.Writer, name string, n int64) {
 // so that the replies of all primaries add up to the cluster's totals.
 func surveySlots(c *command.Ctx) {
 	view, db := c.Node.View(), c.Node.Store.DB(c.DB)
-	if !servesReads(c, view) {
+	if !servesReads(c.Node, view) {
 		c.Out.Error(resp.ErrClusterDown)
 		return
 	}

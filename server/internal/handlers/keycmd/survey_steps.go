@@ -34,6 +34,13 @@ var surveyCommands = []*command.Command{{
 			Tips:    []string{"nondeterministic_output"},
 		},
 		{
+			Name: "cairn.keys|snapshot", Arity: -6, Flags: surveyFlags&^command.Slow | command.Unlocked, Run: snapshot,
+			Group: "generic", Since: "1.0.0", Complexity: "O(N) where N is the number of keys and of the elements of the matching ones", Categories: []string{"keyspace"},
+			Summary: "Takes over the connection, and sends the matching keys of a snapshot.",
+			Args:    []arg.Doc{arg.Pattern("pattern"), arg.Integer("slot"), arg.String("types"), arg.Integer("rate"), {Name: "db", Type: "integer", Optional: true, Multiple: true}},
+			Tips:    []string{"nondeterministic_output"},
+		},
+		{
 			Name: "cairn.keys|usage", Arity: -4, Flags: surveyFlags, Run: surveyUsage, ScanMemory: longScanMemory,
 			Group: "generic", Since: "1.0.0", Complexity: "O(N) where N is the count", Categories: []string{"keyspace"},
 			Summary: "Returns the count and size of the keys between two SCAN cursors, grouped by prefix.",

@@ -70,7 +70,7 @@ func (r request) unsubscribes() bool { return r.is("unsubscribe", "punsubscribe"
 
 // unsupported reports whether the command suppresses replies or belongs to a replication stream.
 func (r request) unsupported() bool {
-	return r.is("client|reply", "sync", "psync", "replconf", "cairn.sync")
+	return r.is("client|reply", "sync", "psync", "replconf", "cairn.sync", "cairn.keys|snapshot")
 }
 
 func displayName(name string) string { return strings.ToUpper(strings.ReplaceAll(name, "|", " ")) }

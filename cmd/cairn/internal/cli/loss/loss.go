@@ -19,6 +19,8 @@ const (
 	AllowSingleCopy Option = "--allow-single-copy"
 	// Force accepts a change to a cluster that a safety check has rejected.
 	Force Option = "--force"
+	// NoSnapshot accepts keys that were read at different times.
+	NoSnapshot Option = "--no-snapshot"
 	// NoVerify accepts a result that could not be checked.
 	NoVerify Option = "--no-verify"
 	// Partial accepts a result that lacks some keys, records or values.

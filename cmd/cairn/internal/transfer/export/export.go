@@ -9,15 +9,16 @@ package export
 import (
 	"cmp"
 	"context"
-	"fmt"
+	"errors"
 	"io"
 	"slices"
-	"strings"
 
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/loss"
 	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/export/record"
 	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/export/table"
 	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/indexdef"
 	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/keytool"
+	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/textfile"
 )
 
 // Options selects the keys and the format.
@@ -27,8 +28,10 @@ type Options struct {
 	Format    record.Format // JSON Lines if empty
 	// Table, if set, selects a table. Format must then be CSV or Parquet.
 	Table *table.Options
-	// Partial makes a table complete even if it omits keys of other types.
-	Partial bool
+	// Losses accepts omitted keys with loss.Partial. With loss.NoSnapshot, a live export only scans.
+	Losses *loss.Policy
+	// TempDir holds temporary files. It is empty for the system's directory.
+	TempDir string
 	// Definitions requests complete Result.Definitions. The export fails if it cannot read them.
 	Definitions bool
 	// Rate limits the keys that a live export examines per second on each node. 0 selects
@@ -36,12 +39,15 @@ type Options struct {
 	Rate int64
 	// Progress, if set, is called with the number of keys written so far.
 	Progress func(keys int64)
-	// Scanned, if set, is called with the keys that a live export has examined in a database,
-	// matching or not. It can run concurrently with Progress.
+	// Scanned, if set, is called with the keys that a live export has examined in a database, or in
+	// AllDatabases, matching or not. It can run concurrently with Progress.
 	Scanned func(db int, done, total int64)
 	// Logf, if set, reports that a live export is waiting for a node.
 	Logf func(format string, args ...any)
 }
+
+// AllDatabases is the database for which Options.Scanned reports the progress of a snapshot.
+const AllDatabases = -1
 
 func (o *Options) hasDatabase(db int) bool {
 	return len(o.Databases) == 0 || slices.Contains(o.Databases, db)
@@ -68,7 +74,6 @@ type Result struct {
 	Omitted map[string]int64 `json:"omitted_keys,omitempty"`
 
 	firstOmitted string
-	partial      bool
 }
 
 // Index names a search index.
@@ -77,25 +82,24 @@ type Index struct {
 	Name record.Name `json:"name"`
 }
 
-// Incomplete returns an error if the export lacks keys or has inconsistent values.
-func (r *Result) Incomplete() error {
-	var causes []string
-	if r.Denied > 0 {
-		causes = append(causes, fmt.Sprintf("this user may not read %s that the pattern matches (narrow --match)", keytool.Keys(r.Denied)))
+// checkComplete returns err, or else the losses that the user has not accepted.
+func (s *sink) checkComplete(err error) error {
+	if err != nil {
+		return err
 	}
-	if r.DeniedDatabases {
-		causes = append(causes, "this user may not select all databases (choose them with --db)")
+	r := &s.result
+	check := func(lost bool, format string, args ...any) {
+		if lost {
+			err = errors.Join(err, s.Losses.Check(loss.Partial, "the export is incomplete: "+format, args...))
+		}
 	}
-	if len(r.Changed) > 0 {
-		causes = append(causes, "large values changed while they were read, and may be inconsistent (--at exports consistent values)")
+	check(r.Denied > 0, "this user may not read %s that the pattern matches", keytool.Keys(r.Denied))
+	check(r.DeniedDatabases, "this user may not select all databases (choose them with --db)")
+	check(len(r.Omitted) > 0, "%s", r.omissions())
+	for _, key := range r.Changed {
+		check(true, "the large value of %s changed while it was read, and may be inconsistent", textfile.Quote(string(key)))
 	}
-	if len(r.Omitted) > 0 && !r.partial {
-		causes = append(causes, r.Omissions()+" (narrow --match, or pass --partial)")
-	}
-	if causes == nil {
-		return nil
-	}
-	return fmt.Errorf("the export is incomplete: %s", strings.Join(causes, "; "))
+	return err
 }
 
 const maxChanged = 100
@@ -111,16 +115,16 @@ type sink struct {
 // run calls read with a sink, and then ends the output.
 func run(ctx context.Context, o Options, out io.Writer, read func(*sink) error) (_ Result, err error) {
 	o.Format = cmp.Or(o.Format, record.JSONL)
-	s := &sink{Options: o, result: Result{partial: o.Partial}}
+	s := &sink{Options: o}
 	if o.Table == nil {
 		s.w = record.NewWriter(out, o.Format)
-		return s.finish(read(s))
+		return s.finish(s.checkComplete(read(s)))
 	}
 	if s.table, err = table.New(*o.Table); err != nil {
 		return s.result, err
 	}
 	defer s.table.Close()
-	if err := read(s); err != nil {
+	if err := s.checkComplete(read(s)); err != nil {
 		return s.result, err
 	}
 	summary, err := s.table.Write(ctx, o.Format, out)

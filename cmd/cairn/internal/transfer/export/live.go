@@ -5,9 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"hash/maphash"
 	"io"
 	"slices"
 
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/loss"
 	"github.com/cairndb/cairn/cmd/cairn/internal/remote"
 	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/datatype"
 	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/export/record"
@@ -28,9 +30,8 @@ const (
 	valueRate = 64 << 20
 )
 
-// Live exports the matching keys of a running node or cluster. The result is not a snapshot: each
-// key that exists throughout the export appears once, with the value that it had at some time
-// during the export.
+// Live exports the matching keys of a running node or cluster, as they were at one instant. If the
+// source cannot provide a snapshot, it scans the keys, and fails if they change meanwhile.
 func Live(ctx context.Context, e wire.Endpoint, o Options, out io.Writer) (Result, error) {
 	client, err := keytool.Open(ctx, e)
 	if err != nil {
@@ -41,10 +42,55 @@ func Live(ctx context.Context, e wire.Endpoint, o Options, out io.Writer) (Resul
 	if err := remote.With(ctx, e.Dial, e.Addr, func(conn *wire.Conn) error { return checkSynced(conn, e.Addr) }); err != nil {
 		return Result{}, err
 	}
-	return run(ctx, o, out, func(s *sink) error { return s.scan(ctx, e, client) })
+	return run(ctx, o, out, func(s *sink) error {
+		// Without Options.Definitions, the indexes only supply a note and the types of columns, so a
+		// failure to read them must not fail the export.
+		if err := remote.With(ctx, e.Dial, e.Addr, s.readIndexes); err != nil && s.Definitions {
+			return fmt.Errorf("reading the search indexes: %w", err)
+		}
+		if o.Losses.Accepts(loss.NoSnapshot) {
+			return s.scan(ctx, client, s.emit)
+		}
+		err := s.snapshot(ctx, e)
+		if why, ok := errors.AsType[noSnapshotError](err); ok {
+			return s.scanUnchanged(ctx, client, why)
+		}
+		return err
+	})
 }
 
-func (s *sink) scan(ctx context.Context, e wire.Endpoint, client *keytool.Client) (err error) {
+func (o *Options) keyRate() int64 { return max(cmp.Or(o.Rate, keytool.DefaultRate), 0) }
+
+// scanUnchanged scans the keys twice, and fails unless both scans find the same records.
+func (s *sink) scanUnchanged(ctx context.Context, client *keytool.Client, why error) error {
+	var sum uint64 // independent of the order of the keys
+	var text []byte
+	seed := maphash.MakeSeed()
+	hash := func(r *record.Record) uint64 {
+		text = r.AppendJSON(text[:0])
+		return maphash.Bytes(seed, text)
+	}
+	err := s.scan(ctx, client, func(r *record.Record) error {
+		sum += hash(r)
+		return s.emit(r)
+	})
+	if err != nil {
+		return err
+	}
+	second := &sink{Options: s.Options, table: s.table}
+	err = second.scan(ctx, client, func(r *record.Record) error {
+		sum -= hash(r)
+		return nil
+	})
+	if err != nil || sum == 0 {
+		return err
+	}
+	return s.Losses.Check(loss.NoSnapshot, "keys changed during the export, which is not a snapshot (%v)", why)
+}
+
+// scan passes each key that exists throughout to emit once, with the value that it had at some time
+// during the scan. It continues across failovers and slot migrations.
+func (s *sink) scan(ctx context.Context, client *keytool.Client, emit func(*record.Record) error) (err error) {
 	// Requested databases are not filtered, so that a missing or forbidden one is an error.
 	dbs := slices.Compact(slices.Sorted(slices.Values(s.Databases)))
 	if len(dbs) == 0 {
@@ -52,14 +98,9 @@ func (s *sink) scan(ctx context.Context, e wire.Endpoint, client *keytool.Client
 			return err
 		}
 	}
-	// Without Options.Definitions, the indexes only supply a note and the types of columns, so a
-	// failure to read them must not fail the export.
-	if err := remote.With(ctx, e.Dial, e.Addr, s.readIndexes); err != nil && s.Definitions {
-		return fmt.Errorf("reading the search indexes: %w", err)
-	}
-	r := newLiveReader(client, s.Format, s.Rate >= 0, s.emit)
+	r := newLiveReader(client, s.Format, s.Rate >= 0, emit)
 	for _, db := range dbs {
-		selection := keytool.Selection{DB: db, Match: s.Match, Rate: max(cmp.Or(s.Rate, keytool.DefaultRate), 0)}
+		selection := keytool.Selection{DB: db, Match: s.Match, Rate: s.keyRate()}
 		if s.Scanned != nil {
 			selection.Progress = func(done, total int64) { s.Scanned(db, done, total) }
 		}
@@ -171,7 +212,7 @@ func newLiveReader(client *keytool.Client, format record.Format, throttled bool,
 func (r *liveReader) key(ctx context.Context, db int, k keytool.Key) (err error) {
 	head := record.Record{DB: db, Key: k.Name, Type: k.Type, ExpireAt: k.ExpireAt}
 	if k.Payload != "" {
-		err = r.payload(head, k.Payload)
+		err = emitPayload(head, []byte(k.Payload), r.partSize, r.emit)
 	} else {
 		err = r.fetch(ctx, head, k.Bytes)
 	}
@@ -192,7 +233,11 @@ func (r *liveReader) fetch(ctx context.Context, head record.Record, size int64) 
 		v.size = n.Int()
 	}
 	if pager, ok := pagers[head.Type]; ok && v.size > r.maxDumpSize {
-		return v.inPages(ctx, head, pager)
+		if whole, err := v.needsDump(ctx, head.Type); err != nil {
+			return err
+		} else if !whole {
+			return v.inPages(ctx, head, pager)
+		}
 	}
 	if t := datatype.ByName[head.Type]; t != nil && t.Whole != "" && v.size > r.maxDumpSize {
 		if err := v.streamed(ctx, head, t.Whole); !errors.Is(err, errReplaced) {
@@ -206,7 +251,7 @@ func (r *liveReader) fetch(ctx context.Context, head record.Record, size int64) 
 	if err := v.updateExpiry(ctx, &head); err != nil {
 		return err
 	}
-	return r.payload(head, payload.Text)
+	return emitPayload(head, []byte(payload.Text), r.partSize, r.emit)
 }
 
 // updateExpiry reads the expiry again, because the expiry from the scan may belong to an earlier
@@ -222,14 +267,14 @@ func (v *liveValue) updateExpiry(ctx context.Context, head *record.Record) error
 	return nil
 }
 
-func (r *liveReader) payload(head record.Record, payload string) error {
-	p := []byte(payload)
-	v, err := rdb.Open(p, maxDump)
+// emitPayload emits the records of a value from its DUMP payload.
+func emitPayload(head record.Record, p []byte, partSize int, emit func(*record.Record) error) error {
+	v, err := rdb.Open(p, max(maxDump, int64(len(p))))
 	if err != nil {
 		return err
 	}
 	head.Type = types.TypeName(v.Type) // the key may have been replaced since the scan
-	b := record.NewBuilder(head, r.partSize, r.emit)
+	b := record.NewBuilder(head, partSize, emit)
 	if readable, ok := readableTypes[head.Type]; ok {
 		err = readable.serialized(&v, b)
 	} else if err = v.Visit(b); errors.Is(err, rdb.ErrOpaque) {

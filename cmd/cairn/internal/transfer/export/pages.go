@@ -8,6 +8,7 @@ import (
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/datatype"
 	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/export/record"
+	"github.com/cairndb/cairn/engine/rdb"
 	"github.com/cairndb/cairn/engine/types"
 	"github.com/cairndb/cairn/server/wire"
 )
@@ -88,6 +89,16 @@ func (v *liveValue) inPages(ctx context.Context, head record.Record, p pager) (e
 		v.changed = append(v.changed, record.Name(v.key))
 	}
 	return v.to.End()
+}
+
+// needsDump reports whether the value is a stream with idempotency state, which only DUMP returns.
+func (v *liveValue) needsDump(ctx context.Context, typ string) (bool, error) {
+	if typ != record.TypeStream {
+		return false, nil
+	}
+	info, err := v.do(ctx, "XINFO", "STREAM", v.key)
+	limits := rdb.Idempotency{Seconds: uint64(info.Field("idmp-duration").Int()), Most: uint64(info.Field("idmp-maxsize").Int())}
+	return limits.HasLimits() || info.Field("iids-tracked").Int() > 0, err
 }
 
 func (v *liveValue) readPages(ctx context.Context, typ string, p pager) error {

@@ -87,9 +87,10 @@ func TestEveryPathCarriesAllState(t *testing.T) {
 				do(t, to, "PEXPIREAT", key, do(t, source, "PEXPIRETIME", key).Text, "XX")
 			}
 		}},
-		"JSON Lines":  {copy: loadExport()},
-		"CSV":         {copy: loadExport("--format", "csv")},
-		"export --at": {copy: loadExport("--at", "all")},
+		"JSON Lines":    {copy: loadExport()},
+		"CSV":           {copy: loadExport("--format", "csv")},
+		"--no-snapshot": {copy: loadExport("--no-snapshot")},
+		"export --at":   {copy: loadExport("--at", "all")},
 		"redis-cli --rdb": {func(t *testing.T, to *testnode.Node) {
 			file, err := download(t, source)
 			check(t, err)

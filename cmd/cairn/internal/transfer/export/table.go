@@ -28,8 +28,8 @@ func (r *Result) omit(key, typ string) {
 	r.Omitted[typ]++
 }
 
-// Omissions describes the keys that a table omits, or returns "".
-func (r *Result) Omissions() string {
+// omissions describes the keys that a table omits, or returns "".
+func (r *Result) omissions() string {
 	var total int64
 	var counts []string
 	for _, typ := range slices.Sorted(maps.Keys(r.Omitted)) {

@@ -24,7 +24,7 @@ SET a:text x
 	exportCSV := func(args ...string) error {
 		t.Helper()
 		out, err := cairn(t, "", append([]string{"export", "--table", "--columns", "code,v,note,items"}, args...)...)
-		if !slices.Equal(slices.Sorted(strings.FieldsSeq(out)), want) {
+		if err == nil && !slices.Equal(slices.Sorted(strings.FieldsSeq(out)), want) || err != nil && out != "" {
 			t.Errorf("%v: got %s, %v", args, out, err)
 		}
 		return err
@@ -34,6 +34,7 @@ SET a:text x
 		if err := exportCSV(source...); !strings.Contains(fmt.Sprint(err), "omits 2 keys (other JSON: 1, string: 1)") {
 			t.Errorf("%v: got error %v", source, err)
 		}
+		check(t, exportCSV(append(source, "--partial")...))
 		path := filepath.Join(t.TempDir(), "a.parquet")
 		mustCairn(t, "", append([]string{"export", "--partial", "-o", path}, source...)...)
 		mustCairn(t, "", "load", target.Addr(), path, "--key", "#{_key}", "--type", "_key=skip")

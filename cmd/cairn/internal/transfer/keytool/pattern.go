@@ -41,9 +41,9 @@ func literalPrefix(pattern string) (prefix string, complete bool) {
 	return b.String(), pattern != ""
 }
 
-// onlySlot returns the slot of all keys that match a pattern, if they have the same one. Keys are
+// OnlySlot returns the slot of all keys that match a pattern, if they have the same one. Keys are
 // stored in hash order, so this is the only way in which a pattern narrows a scan.
-func onlySlot(pattern string) (slot uint16, ok bool) {
+func OnlySlot(pattern string) (slot uint16, ok bool) {
 	prefix, complete := literalPrefix(pattern)
 	_, afterBrace, _ := strings.Cut(prefix, "{")
 	return keys.Slot([]byte(prefix)), complete || strings.IndexByte(afterBrace, '}') > 0

@@ -203,7 +203,7 @@ type slotSet [keys.Slots]bool
 func slotsOf(patterns ...string) *slotSet {
 	set := new(slotSet)
 	for _, pattern := range patterns {
-		if slot, ok := onlySlot(pattern); ok {
+		if slot, ok := OnlySlot(pattern); ok {
 			set[slot] = true
 			return set
 		}

@@ -59,8 +59,8 @@ func TestPatterns(t *testing.T) {
 		"a{t}*": "t", `\{t\}?`: "t", "plain": "plain", `a\*`: "a*",
 		"": "", "a*": "", "{t*}": "", "*{t}": "", "{}{t}*": "", "?{t}": "", "[{]t}": "",
 	} {
-		if slot, ok := onlySlot(pattern); ok != (key != "") || ok && slot != keys.Slot([]byte(key)) {
-			t.Errorf("onlySlot(%q) = %d, %v", pattern, slot, ok)
+		if slot, ok := OnlySlot(pattern); ok != (key != "") || ok && slot != keys.Slot([]byte(key)) {
+			t.Errorf("OnlySlot(%q) = %d, %v", pattern, slot, ok)
 		}
 	}
 	for pattern, want := range map[string]bool{"*": true, "**": true, "?*": true, "": false, "?": false, `\*`: false, "a*": false} {
