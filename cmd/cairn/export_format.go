@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/term"
 
+	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/dataset"
 	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/export/record"
 	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/export/table"
 )
@@ -87,7 +88,7 @@ func (c *exportCmd) tableOptions(format record.Format, terminal bool) (*table.Op
 	}
 	o := &table.Options{Columns: c.Columns, Verbatim: c.Verbatim, EmptyAsNull: c.EmptyAsNull, Terminal: terminal, TempDir: c.Scratch}
 	if c.KeyColumn != "none" {
-		o.KeyColumn = cmp.Or(c.KeyColumn, "_key")
+		o.KeyColumn = cmp.Or(c.KeyColumn, dataset.KeyColumn)
 	}
 	return o, nil
 }

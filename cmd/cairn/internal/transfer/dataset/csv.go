@@ -26,6 +26,7 @@ type csvReader struct {
 	plain    bool // the format is that of COPY
 	// declared is set if the user has chosen the convention for quotes and backslashes.
 	declared bool
+	marked   bool // see IsMarked
 }
 
 func readCSV(in *bufio.Reader, l layout, charset textfile.Charset, o Options, fn func(*Record) error) error {
@@ -36,7 +37,7 @@ func readCSV(in *bufio.Reader, l layout, charset textfile.Charset, o Options, fn
 			Lines: &textfile.Lines{In: in, Limit: MaxRecord}, Separator: l.separator, Padded: l.padded,
 			Quoting: o.Quoting, Null: o.Null, KeepText: o.Reject != nil,
 		},
-		declared: o.Quoting != "",
+		declared: o.Quoting != "" || l.marked, marked: l.marked,
 	}
 	if l.separator == '\t' { // most writers of TSV do not escape quotes
 		t.rows.Quoting = cmp.Or(o.Quoting, textfile.LenientQuotes)
@@ -74,7 +75,7 @@ func (t *csvReader) nextRow() (cells []string, malformed, err error) {
 
 // isRow reports whether a line is more than spacing. COPY also writes rows of empty strings.
 func (t *csvReader) isRow(cells []string) bool {
-	return textfile.HasText(cells) || t.plain && (len(cells) > 1 || len(cells) == 1 && len(t.names) <= 1)
+	return textfile.HasText(cells) || t.marked && len(cells) > 1 || t.plain && (len(cells) > 1 || len(cells) == 1 && len(t.names) <= 1)
 }
 
 func (t *csvReader) readHeader(l layout) error {
@@ -88,7 +89,11 @@ func (t *csvReader) readHeader(l layout) error {
 		return err
 	}
 	cells, malformed, err := t.nextRow()
-	t.setHeader(cells)
+	if t.setHeader(cells); t.marked {
+		for i, cell := range cells {
+			t.names[i] = cmp.Or(unguard(cell), t.names[i])
+		}
+	}
 	t.rawHeader = t.rows.Text()
 	return cmp.Or(err, malformed)
 }
@@ -129,6 +134,8 @@ func (t *csvReader) setFields(r *Record, cells []string) {
 		f := Field{Name: name, Kind: Cell}
 		if len(nulls) > 0 && nulls[0] == i {
 			f.Kind, nulls = Null, nulls[1:]
+		} else if i < len(cells) && t.marked {
+			f = markedField(name, cells[i], t.rows.Quoted[i])
 		} else if i < len(cells) {
 			f.Text = cells[i]
 		}

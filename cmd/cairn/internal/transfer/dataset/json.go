@@ -233,7 +233,7 @@ func (r *jsonReader) value() (Field, error) {
 	return Field{}, r.explain(line, cause)
 }
 
-var nonFiniteNames = [][]byte{[]byte("NaN"), []byte("Infinity"), []byte("-Infinity")}
+var NonFiniteNames = [][]byte{[]byte("NaN"), []byte("Infinity"), []byte("-Infinity")}
 
 // quoteNonFinite turns the numbers that Python and DuckDB write, but JSON lacks, into strings.
 func quoteNonFinite(text []byte) []byte {
@@ -245,7 +245,7 @@ func quoteNonFinite(text []byte) []byte {
 		case c == '"':
 			inString = !inString
 		case !inString && i >= copied:
-			for _, name := range nonFiniteNames {
+			for _, name := range NonFiniteNames {
 				if c == name[0] && bytes.HasPrefix(text[i:], name) {
 					result, copied = json.AppendQuoted(append(result, text[copied:i]...), name), i+len(name)
 				}

@@ -22,6 +22,7 @@ type layout struct {
 	separator byte
 	header    int // the line on which it starts, or NoHeader
 	padded    bool
+	marked    bool // see IsMarked
 	declared  bool // the first line declares the separator
 }
 
@@ -38,6 +39,9 @@ type reading struct {
 
 // findLayout determines the layout from the head of a file, which may be the complete file.
 func findLayout(head string, complete bool, ext string, o Options) (layout, error) {
+	if hasMark(head, o) {
+		return layout{separator: ',', header: 1, marked: true}, nil
+	}
 	// The first row of COPY may have any text but NUL, so it is no evidence of another layout.
 	if o.Quoting == textfile.PostgresText && o.Header == NoHeader && !strings.Contains(head, "\x00") {
 		return layout{separator: cmp.Or(o.Separator, '\t'), header: NoHeader}, nil

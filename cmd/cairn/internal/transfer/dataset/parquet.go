@@ -73,6 +73,7 @@ func readParquet(file *io.SectionReader, memory int, o Options, fn func(*Record)
 	root := parseSchema(footer.Schema, notes)
 	footer.validate(root.leaves, file.Size())
 	footer.applyUnits(root, notes)
+	footer.applyNotations(root)
 	r.index, r.record.nestedTimes = footer.rangeIndex(root, notes), root.nestedTimes()
 	for _, group := range footer.RowGroups {
 		for i, c := range root.leaves {

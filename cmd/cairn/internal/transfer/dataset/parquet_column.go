@@ -17,10 +17,11 @@ var endOfChunk = levels{-1, -1}
 // parquetColumn iterates over the levels and values of a leaf, one page at a time.
 type parquetColumn struct {
 	parquetType
-	label   string // the path, such as customer.id
-	depth   int    // the objects and arrays around a value, including the record
-	present levels // the maximum levels
-	noted   bool
+	label    string // the path, such as customer.id
+	depth    int    // the objects and arrays around a value, including the record
+	present  levels // the maximum levels
+	noted    bool
+	notation *Notation // nil unless cairn export has written the file
 
 	store    *pageStore
 	file     io.ReaderAt

@@ -36,6 +36,9 @@ func (r *rowAssembler) next(root *schemaNode) *Record {
 	r.text, r.ends = r.text[:0], r.ends[:0]
 	for _, n := range root.children {
 		kind := r.value(n, 0)
+		if notation := n.leaves[0].notation; kind == Null && notation != nil && notation.Empty {
+			kind = Cell
+		}
 		fields = append(fields, Field{Name: n.name, Kind: kind, Time: kind == String && n.leaves[0].isTime})
 		r.ends = append(r.ends, len(r.text))
 		checkRecordSize(len(r.text))
@@ -147,6 +150,12 @@ func (r *rowAssembler) quote(start int) {
 func (r *rowAssembler) scalar(c *parquetColumn) Kind {
 	start := len(r.text)
 	r.text = c.format(r.text, c.decode())
+	if n := c.notation; n != nil && (n.Style != "" || n.Words != nil) {
+		text, kind := n.apply(c, string(r.text[start:]))
+		if r.text = append(r.text[:start], text...); kind != c.kind {
+			return kind
+		}
+	}
 	switch text := r.text[start:]; {
 	case c.kind == Object:
 		r.compactJSON(start, c.depth)

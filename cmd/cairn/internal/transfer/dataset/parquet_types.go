@@ -185,7 +185,7 @@ func appendFloat16(dst, p []byte) []byte {
 
 // appendFloat appends the shortest form that identifies f among the floats of its size.
 func appendFloat(dst []byte, f float64, bitSize int) []byte {
-	if name := nonFiniteName(f); name != "" {
+	if name := NonFiniteName(f); name != "" {
 		return append(dst, name...)
 	}
 	if bitSize == 32 {
@@ -198,8 +198,8 @@ func appendFloat(dst []byte, f float64, bitSize int) []byte {
 	return json.AppendFloat(dst, f)
 }
 
-// nonFiniteName returns the text that stands for a number that JSON lacks, or "".
-func nonFiniteName(f float64) string {
+// NonFiniteName returns the text that stands for a number that JSON lacks, or "".
+func NonFiniteName(f float64) string {
 	switch {
 	case math.IsNaN(f):
 		return "NaN"

@@ -17,7 +17,7 @@ func (w *workbook) number(text string, format numberFormat) (_ Field, problem st
 	if err != nil {
 		return Field{}, "", corruptWorkbook("%s is not a number", textfile.Quote(text))
 	}
-	if name := nonFiniteName(value); name != "" {
+	if name := NonFiniteName(value); name != "" {
 		return Field{Kind: String, Text: name}, "", nil
 	}
 	switch digits, size := strings.TrimPrefix(text, "-"), math.Abs(value); {

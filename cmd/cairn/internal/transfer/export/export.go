@@ -120,7 +120,9 @@ func run(ctx context.Context, o Options, out io.Writer, read func(*sink) error) 
 		s.w = record.NewWriter(out, o.Format)
 		return s.finish(s.checkComplete(read(s)))
 	}
-	if s.table, err = table.New(*o.Table); err != nil {
+	layout := *o.Table
+	layout.Losses = o.Losses
+	if s.table, err = table.New(layout); err != nil {
 		return s.result, err
 	}
 	defer s.table.Close()

@@ -39,6 +39,7 @@ type Rows struct {
 	Quoting   Quoting
 	Null      string // if not empty, the text of a null cell, without quotes and before unescaping
 	Nulls     []int  // the indexes of such cells in the last row
+	Quoted    []bool // for each cell of the last row, whether it starts with a quote
 	KeepText  bool   // enables Text and Resync
 	Backslash bool   // the last row has a backslash
 
@@ -55,6 +56,7 @@ type Rows struct {
 // Next returns the cells of a row. The slice is valid until the next call.
 func (r *Rows) Next() ([]string, error) {
 	r.cells, r.Nulls, r.raw = r.cells[:0], r.Nulls[:0], r.raw[:0]
+	r.Quoted = r.Quoted[:0]
 	r.start, r.size, r.Backslash = r.Lines.Number+1, 0, false
 	if err := r.nextLine(); err != nil {
 		return nil, err
@@ -63,6 +65,7 @@ func (r *Rows) Next() ([]string, error) {
 		return nil, r.expectEnd()
 	}
 	for {
+		r.Quoted = append(r.Quoted, strings.HasPrefix(r.rest, `"`))
 		cell, err := r.cell()
 		if err != nil {
 			return nil, err

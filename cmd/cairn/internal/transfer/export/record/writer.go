@@ -6,7 +6,8 @@ import (
 	"io"
 	"strconv"
 	"strings"
-	"unicode"
+
+	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/textfile"
 )
 
 // Writer writes records in a format.
@@ -127,20 +128,7 @@ func IsCellText(s string) bool {
 
 // needsGuard reports whether a cell needs a leading apostrophe: because a spreadsheet could run it
 // as a formula, or because it looks like a cell that already has such an apostrophe.
-func needsGuard(s string) bool { return StartsFormula(strings.TrimLeft(s, "'")) }
-
-// StartsFormula reports whether a spreadsheet could evaluate a cell.
-func StartsFormula(s string) bool {
-	for _, r := range s {
-		if strings.ContainsRune("=+-@\t\r\n＝＋－＠", r) {
-			return true
-		}
-		if !unicode.IsSpace(r) {
-			break
-		}
-	}
-	return false
-}
+func needsGuard(s string) bool { return textfile.StartsFormula(strings.TrimLeft(s, "'")) }
 
 // unguard removes the leading apostrophe that appendCell has added.
 func unguard(s string) string {

@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/dataset"
 )
 
 var (
@@ -27,6 +29,13 @@ type column struct {
 	binary        bool  // a value is not UTF-8
 	cells         bool  // a value has kindCell
 	indexedAsText bool  // in a TEXT or TAG field
+
+	// These fields describe what plain CSV cannot express.
+	formulas, apostrophes bool // a value needs a guard, or starts like one that has it
+	padded                bool // a key has white space at its ends
+	typed                 bool // a document has a value whose type its text does not reveal
+	ambiguous             bool // a document has a string that looks like an array or an object
+	numbers, texts        bool // documents have numbers, or other values
 }
 
 func (c *column) observe(v value) {
@@ -35,6 +44,20 @@ func (c *column) observe(v value) {
 	}
 	c.cells = c.cells || v.kind == kindCell
 	c.binary = c.binary || !utf8.ValidString(v.text)
+	if dataset.NeedsGuard(v.text) {
+		c.formulas, c.apostrophes = true, c.apostrophes || v.text[0] == '\''
+	}
+	switch v.kind {
+	case kindVerbatim:
+		c.padded = c.padded || strings.TrimSpace(v.text) != v.text
+	case kindNumber:
+		c.numbers = true
+	case kindString:
+		_, isContainer := dataset.ParseContainer(v.text)
+		c.texts, c.typed, c.ambiguous = true, c.typed || v.isTextLikeLiteral(), c.ambiguous || isContainer
+	case kindBool, kindArray, kindObject:
+		c.texts, c.typed = true, true
+	}
 }
 
 // columnSet collects the fields of all rows, in the order that the rows have them.
@@ -133,7 +156,7 @@ func (t *Table) header() (columns []*column) {
 	for _, c := range generated {
 		original := c.name
 		if !utf8.ValidString(c.name) {
-			c.name = escapeBinary(c.name)
+			c.name = dataset.EscapeBinary(c.name)
 		}
 		for base, n := c.name, 2; taken[strings.ToLower(c.name)]; n++ {
 			c.name = base + "_" + strconv.Itoa(n)

@@ -6,11 +6,26 @@ import (
 	"strings"
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/cli/human"
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/loss"
 	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/textfile"
 )
 
 // noteColumns adds a note whose %s lists columns, unless there are none.
 func (t *Table) noteColumns(format string, columns []*column) {
+	if len(columns) > 0 {
+		t.notes = append(t.notes, fmt.Sprintf(format, listColumns(columns)))
+	}
+}
+
+// checkColumns is like noteColumns for a loss.
+func (t *Table) checkColumns(format string, columns []*column) error {
+	if len(columns) == 0 {
+		return nil
+	}
+	return t.Losses.Check(loss.Partial, format, listColumns(columns))
+}
+
+func listColumns(columns []*column) string {
 	const maxListed = 10
 	var names []string
 	for _, c := range columns[:min(len(columns), maxListed)] {
@@ -19,9 +34,7 @@ func (t *Table) noteColumns(format string, columns []*column) {
 	if len(columns) > maxListed {
 		names = append(names, fmt.Sprintf("and %d more", len(columns)-maxListed))
 	}
-	if len(names) > 0 {
-		t.notes = append(t.notes, fmt.Sprintf(format, strings.Join(names, ", ")))
-	}
+	return strings.Join(names, ", ")
 }
 
 func (t *Table) noteOmissions() {

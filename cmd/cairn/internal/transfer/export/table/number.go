@@ -12,8 +12,8 @@ import (
 	"github.com/cairndb/cairn/engine/json"
 )
 
-// A value that is known to be a number only has to keep its value. A field of a hash could also be
-// a code such as 007, 1.10 or 12E3, so it must have the notation that its type would print.
+// A number in a document only has to keep its value. A field of a hash is text, and could be a code
+// such as 007, 1.10 or 12E3, so it must have a notation that its type can print.
 
 // number is a number in the syntax of JSON.
 type number struct {
@@ -98,10 +98,10 @@ type decimal struct {
 	rejected     bool
 }
 
-func (d *decimal) observe(v value) {
+func (d *decimal) observe(v value, inHash bool) {
 	n, ok := splitNumber(v)
 	d.uneven = d.uneven || d.seen && len(n.fraction) != d.scale
-	d.seen, d.cells = true, d.cells || v.kind == kindCell
+	d.seen, d.cells = true, d.cells || inHash
 	d.whole, d.scale = max(d.whole, len(strings.TrimPrefix(n.whole, "0"))), max(d.scale, len(n.fraction))
 	d.rejected = d.rejected || !ok || n.exponent || d.uneven && d.cells || d.whole+d.scale > longPrecision ||
 		v.text[0] == '-' && n.significant() == ""
@@ -114,15 +114,15 @@ func (d *decimal) unscaled(v value) string {
 
 func (d *decimal) scalarType() scalarType {
 	if d.whole+d.scale <= shortPrecision {
-		return scalarType{parquet.Decimal(d.scale, shortPrecision, parquet.Int64Type), func(v value) (parquet.Value, bool) {
+		return exactType(parquet.Decimal(d.scale, shortPrecision, parquet.Int64Type), func(v value) (parquet.Value, bool) {
 			n, err := strconv.ParseInt(d.unscaled(v), 10, 64)
 			return parquet.Int64Value(n), err == nil
-		}}
+		})
 	}
 	const size = 16
 	modulus := new(big.Int).Lsh(big.NewInt(1), 8*size) // yields the two's complement
-	return scalarType{parquet.Decimal(d.scale, longPrecision, parquet.FixedLenByteArrayType(size)), func(v value) (parquet.Value, bool) {
+	return exactType(parquet.Decimal(d.scale, longPrecision, parquet.FixedLenByteArrayType(size)), func(v value) (parquet.Value, bool) {
 		n, ok := new(big.Int).SetString(d.unscaled(v), 10)
 		return parquet.FixedLenByteArrayValue(n.Mod(n, modulus).FillBytes(make([]byte, size))), ok
-	}}
+	})
 }

@@ -2,10 +2,13 @@ package table
 
 import (
 	"context"
+	"encoding/json"
 	"io"
 	"slices"
 
 	"github.com/parquet-go/parquet-go"
+
+	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/dataset"
 )
 
 // The writer holds one row group in memory, and an uncompressed page of each column. Sizes are in
@@ -58,15 +61,21 @@ func (t *Table) writeParquet(ctx context.Context, columns []*column, out io.Writ
 	}
 	var l layout
 	var fields []*field
-	for i, c := range columns {
-		fields = append(fields, l.field(&shapes[i], []string{c.name}, c.binary))
-	}
 	nulled := t.nulledColumns(columns, shapes)
-	t.noteColumns("empty text is written as null in %s; --no-empty-as-null keeps it", nulled)
+	for i, c := range columns {
+		first := l.leaves
+		fields = append(fields, l.field(&shapes[i], []string{c.name}, c.binary))
+		l.notations[first].Empty = slices.Contains(nulled, c)
+	}
+	t.noteColumns("empty text is written as null in %s, which only cairn load reverses; --no-empty-as-null keeps it", nulled)
+	notations, err := json.Marshal(l.notations)
+	if err != nil {
+		return err
+	}
 
 	// Every reader supports Snappy, the PLAIN encoding and the first version of pages.
 	w := parquet.NewGenericWriter[any](out, append(l.options,
-		parquet.NewSchema("schema", groupOf(fields)),
+		parquet.NewSchema("schema", groupOf(fields)), parquet.KeyValueMetadata(dataset.NotationsKey, string(notations)),
 		parquet.Compression(&parquet.Snappy), parquet.DefaultEncoding(&parquet.Plain),
 		parquet.DataPageVersion(1), parquet.DataPageStatistics(false),
 		parquet.PageBufferSize(min(max(allPagesSize/l.leaves, chunkSize), parquet.DefaultPageBufferSize)),

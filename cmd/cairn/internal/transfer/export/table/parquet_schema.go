@@ -5,6 +5,8 @@ import (
 	"slices"
 
 	"github.com/parquet-go/parquet-go"
+
+	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/dataset"
 )
 
 // field is a parquet.Field with the means to write its values. All fields are optional.
@@ -42,17 +44,18 @@ func groupOf(fields []*field) *group {
 
 // layout converts shapes to fields.
 type layout struct {
-	leaves  int
-	options []parquet.WriterOption
+	leaves    int
+	options   []parquet.WriterOption
+	notations []dataset.Notation // by leaf
 }
 
 func (l *layout) field(s *shape, path []string, binary bool) *field {
 	f := &field{name: s.name, isList: s.isList, positions: s.positions}
 	switch path = slices.Clip(path); {
 	case binary:
-		l.addLeaf(f, binaryType)
+		l.addLeaf(f, path[0], binaryType)
 	case !s.isNested():
-		l.addLeaf(f, s.scalarType())
+		l.addLeaf(f, path[0], s.scalarType())
 	case s.isList:
 		f.children = []*field{l.field(s.children[0], append(path, "list", "element"), false)}
 		f.Node = parquet.List(f.children[0].Node)
@@ -69,7 +72,9 @@ func (l *layout) field(s *shape, path []string, binary bool) *field {
 	return f
 }
 
-func (l *layout) addLeaf(f *field, typ scalarType) {
+func (l *layout) addLeaf(f *field, column string, typ scalarType) {
+	typ.notation.Column = column
+	l.notations = append(l.notations, typ.notation)
 	f.Node, f.convert, f.leaf = typ.node, typ.convert, l.leaves
 	l.leaves++
 }

@@ -40,16 +40,16 @@ func TestParquetTypes(t *testing.T) {
 		{"hash", "1.1|1.10", "STRING", ""},
 		{"hash", "0.5|9007199254740993", "STRING", ""},
 		{"hash", strings.Repeat("9", 39), "STRING", ""},
-		{"hash", "1|", "INT(64,true)", "1|~"},
+		{"hash", "1|", "INT(64,true)", ""},
 		{"hash", "1||~", "STRING", ""},
-		{"hash", "a|", "STRING", "a|~"},
-		{"hash", "0.5|NaN|-inf", "DOUBLE", "0.5|NaN|-Infinity"},
+		{"hash", "a|", "STRING", ""},
+		{"hash", "0.5|NaN|-inf", "DOUBLE", ""},
 		{"hash", "nan|inf", "STRING", ""},
 		{"hash", "infinity|2030-01-31|-infinity", "DATE", ""},
 		{"hash", "-infinity|2030-01-31T18:00:00", "TIMESTAMP(isAdjustedToUTC=false,unit=MICROS)", ""},
 		{"hash", "P14M2DT3.05S|P0M0DT0S", "INTERVAL", ""},
 		{"hash", "P0M0DT4294968S", "STRING", ""},
-		{"hash", `{"a":1}|{"b":1}|[]|`, "JSON", `{"a":1}|{"b":1}|[]|~`},
+		{"hash", `{"a":1}|{"b":1}|[]|`, "JSON", ""},
 		{"hash", `{"a":1}|{"b":1}|x`, "STRING", ""},
 		{"verbatim", `{"a":1}`, "STRING", ""},
 		{"json", `1|""`, "JSON", "1|"},
@@ -89,7 +89,21 @@ func TestParquetTypes(t *testing.T) {
 		{"json", strings.Repeat("[", 100) + strings.Repeat("]", 100), "JSON", ""},
 		{"json", "[" + strings.Repeat("1,", maxNestedSize/2) + "1]", "JSON", ""},
 		{"json", "[" + strings.Repeat("null,", 40_000) + "{" + strings.Join(members, ",") + "}]", "JSON", ""},
-		{"NUMERIC", "1.50|2.5", "DOUBLE", "1.5|2.5"},
+		{"NUMERIC", "1.50|2.5", "STRING", ""},
+		{"NUMERIC", "1.50|2.25", "DECIMAL(18,2)", ""},
+		{"hash", "1|2.5|nan|Inf", "DOUBLE", ""},
+		{"hash", "1.0|1e-07|1e+20", "DOUBLE", ""},
+		{"hash", "1|2.5|3.0", "STRING", ""},
+		{"hash", "0.5|NaN|nan", "STRING", ""},
+		{"hash", "TRUE|FALSE", "BOOLEAN", ""},
+		{"hash", "2030-01-31 18:00:00+00|2030-01-31 18:00:00.5+00", "TIMESTAMP(isAdjustedToUTC=true,unit=MICROS)", ""},
+		{"hash", "2030-01-31T18:00:00.500Z|2030-01-31T18:00:00.000Z", "TIMESTAMP(isAdjustedToUTC=true,unit=MICROS)", ""},
+		{"hash", "18:00:00.50|18:00:00.5", "STRING", ""},
+		{"hash", "[1,2.5]", "DOUBLE", ""},
+		{"hash", "[1,2.0]", "JSON", ""},
+		{"hash", `{"a":1,"b":2}|{"b":2,"a":1}`, "JSON", ""},
+		{"hash", `["\u00e9"]`, "JSON", ""},
+		{"json", `"2030-01-31T18:00:00Z"`, "TIMESTAMP(isAdjustedToUTC=true,unit=MICROS)", "2030-01-31T18:00:00Z"},
 		{"VECTOR FLAT 6 TYPE FLOAT32 DIM 1 DISTANCE_METRIC L2", "\xcd\xcc\xcc\x3d", "FLOAT", "[0.1]"},
 		{"VECTOR FLAT 6 TYPE FLOAT64 DIM 1 DISTANCE_METRIC L2", "\x9a\x99\x99\x99\x99\x99\xb9\x3f", "DOUBLE", "[0.1]"},
 		{"VECTOR FLAT 6 TYPE FLOAT32 DIM 2 DISTANCE_METRIC L2", "\xcd\xcc\xcc\x3d", "BYTE_ARRAY", ""},
@@ -160,8 +174,10 @@ func TestEmptyTextInParquet(t *testing.T) {
 		"document":      {Options{}, document(`{"a":"","b":"y"}`), "|"},
 	} {
 		file, notes := write(t, newTable(t, test.Options), record.Parquet, hash("a", "", "b", "y"), test.second)
-		if _, got := readColumn(t, file); got != test.want || strings.Contains(got, "~") != (notes != "") {
-			t.Errorf("%s: got %q with the notes %q", name, got, notes)
+		nulls := openParquet(t, file).Metadata().RowGroups[0].Columns[0].MetaData.Statistics.NullCount
+		_, got := readColumn(t, file)
+		if got != strings.ReplaceAll(test.want, "~", "") || int(nulls) != strings.Count(test.want, "~") || (nulls > 0) != (notes != "") {
+			t.Errorf("%s: got %q and %d nulls with the notes %q", name, got, nulls, notes)
 		}
 	}
 }

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/parquet-go/parquet-go"
+
+	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/dataset"
 )
 
 // scalarType is a Parquet type for single values.
@@ -16,16 +18,35 @@ type scalarType struct {
 	node parquet.Node
 	// convert reports false unless the type represents the value exactly.
 	convert func(v value) (parquet.Value, bool)
+	// notation has the parts of the values' text that the type determines, and class selects the rest.
+	notation dataset.Notation
+	class    class
+}
+
+type class uint8
+
+const (
+	classExact class = iota // a value has only one text
+	classFloat
+	classTime
+)
+
+func exactType(node parquet.Node, convert func(value) (parquet.Value, bool)) scalarType {
+	return scalarType{node: node, convert: convert}
+}
+
+func timeType(node parquet.Node, layout, zone string, convert func(value) (parquet.Value, bool)) scalarType {
+	return scalarType{node, convert, dataset.Notation{Space: layout == time.DateTime, Zone: zone}, classTime}
 }
 
 // scalarTypes lists the types without parameters, in order of preference. Each notation is a type
 // of its own, so that a column with both "true" and "TRUE" remains text.
 var scalarTypes = func() []scalarType {
 	all := []scalarType{
-		{parquet.Int(64), toInt64}, {parquet.Uint(64), toUint64},
-		{parquet.Leaf(parquet.FloatType), toFloat}, {parquet.Leaf(parquet.DoubleType), toDouble},
+		exactType(parquet.Int(64), toInt64), exactType(parquet.Uint(64), toUint64),
+		exactType(parquet.Leaf(parquet.FloatType), toFloat), {node: parquet.Leaf(parquet.DoubleType), convert: toDouble, class: classFloat},
 		booleanType("true", "false"), booleanType("True", "False"), booleanType("TRUE", "FALSE"),
-		{parquet.Date(), toDate}, timeOfDayType(""), timeOfDayType("Z"), {parquet.IntervalNode(), toInterval},
+		exactType(parquet.Date(), toDate), timeOfDayType(""), timeOfDayType("Z"), exactType(parquet.IntervalNode(), toInterval),
 	}
 	for _, layout := range []string{"2006-01-02T15:04:05", time.DateTime} {
 		for _, zone := range []string{"", "Z", "+00", "+00:00"} {
@@ -37,9 +58,9 @@ var scalarTypes = func() []scalarType {
 
 // These types accept every value.
 var (
-	textType   = scalarType{parquet.String(), toBytes}
-	binaryType = scalarType{parquet.Leaf(parquet.ByteArrayType), toBytes}
-	jsonType   = scalarType{parquet.JSON(), func(v value) (parquet.Value, bool) { return parquet.ByteArrayValue(v.json()), true }}
+	textType   = exactType(parquet.String(), toBytes)
+	binaryType = exactType(parquet.Leaf(parquet.ByteArrayType), toBytes)
+	jsonType   = exactType(parquet.JSON(), func(v value) (parquet.Value, bool) { return parquet.ByteArrayValue(v.json()), true })
 )
 
 func toBytes(v value) (parquet.Value, bool) { return parquet.ByteArrayValue([]byte(v.text)), true }
@@ -47,7 +68,7 @@ func toBytes(v value) (parquet.Value, bool) { return parquet.ByteArrayValue([]by
 func booleanType(yes, no string) scalarType {
 	return scalarType{parquet.Leaf(parquet.BooleanType), func(v value) (parquet.Value, bool) {
 		return parquet.BooleanValue(v.text == yes), (v.kind == kindCell || v.kind == kindBool) && (v.text == yes || v.text == no)
-	}}
+	}, dataset.Notation{Words: map[string]string{"true": yes, "false": no}}, classExact}
 }
 
 func (v value) mayBeTime() bool { return v.kind == kindCell || v.kind == kindString }
@@ -70,7 +91,7 @@ func (v value) infinity() int64 {
 func parseTime(v value, layout, zone string, unit time.Duration) (t time.Time, ok bool) {
 	text, hasZone := strings.CutSuffix(v.text, zone)
 	whole, fraction, _ := strings.Cut(text, ".")
-	if !v.mayBeTime() || !hasZone || len(whole) != len(layout) || len(fraction) > 9 {
+	if !v.mayBeTime() || !hasZone || len(whole) != len(layout) || len(fraction) > 9 || strings.Contains(text, ",") {
 		return t, false
 	}
 	t, err := time.Parse(layout, text)
@@ -87,14 +108,14 @@ func toDate(v value) (parquet.Value, bool) {
 }
 
 func timeOfDayType(zone string) scalarType {
-	return scalarType{parquet.TimeAdjusted(parquet.Microsecond, zone != ""), func(v value) (parquet.Value, bool) {
+	return timeType(parquet.TimeAdjusted(parquet.Microsecond, zone != ""), time.TimeOnly, zone, func(v value) (parquet.Value, bool) {
 		t, ok := parseTime(v, time.TimeOnly, zone, time.Microsecond)
 		return parquet.Int64Value(t.AddDate(1970, 0, 0).UnixMicro()), ok
-	}}
+	})
 }
 
 func timestampType(layout, zone string, unit parquet.TimeUnit) scalarType {
-	return scalarType{parquet.TimestampAdjusted(unit, zone != ""), func(v value) (parquet.Value, bool) {
+	return timeType(parquet.TimestampAdjusted(unit, zone != ""), layout, zone, func(v value) (parquet.Value, bool) {
 		if sign := v.infinity(); sign != 0 {
 			return parquet.Int64Value(sign * math.MaxInt64), true
 		}
@@ -103,7 +124,7 @@ func timestampType(layout, zone string, unit parquet.TimeUnit) scalarType {
 			return parquet.Int64Value(t.UnixMicro()), ok
 		}
 		return parquet.Int64Value(t.UnixNano()), ok && time.Unix(0, t.UnixNano()).Equal(t)
-	}}
+	})
 }
 
 // interval matches months, days and seconds only in the form that cairn load stores.

@@ -29,7 +29,9 @@ type shape struct {
 	kinds    uint16 // a bit for each kind of value
 	excluded uint64 // a bit for each of scalarTypes
 	decimal  decimal
-	longest  int // bytes
+	spelling spelling
+	isText   bool // a value is text, or inside it, so its spelling must be kept
+	longest  int  // bytes
 
 	finite        bool // a value is neither NaN nor an infinity, which alone could be words
 	hasNaN        bool
@@ -67,11 +69,17 @@ func (in *inference) observe(s *shape, v value, depth int) {
 	}
 	for rest := s.candidates(); rest != 0; rest &= rest - 1 {
 		i := bits.TrailingZeros64(rest)
-		if _, ok := scalarTypes[i].convert(v); !ok {
+		switch _, ok := scalarTypes[i].convert(v); {
+		case !ok:
 			s.excluded |= 1 << i
+		case scalarTypes[i].class == classFloat:
+			s.spelling.observeFloat(v.text)
+		case scalarTypes[i].class == classTime:
+			s.spelling.observeTime(v)
 		}
 	}
-	s.decimal.observe(v)
+	s.isText = s.isText || in.inHash || v.kind == kindString
+	s.decimal.observe(v, in.inHash)
 	s.finite = s.finite || !isNonFinite(v)
 	s.hasNaN = s.hasNaN || strings.EqualFold(v.text, "NaN")
 	if !s.numbers {
@@ -80,6 +88,8 @@ func (in *inference) observe(s *shape, v value, depth int) {
 	isContainer := !s.plainCells && (v.kind >= kindBool || len(v.text) <= maxNestedSize) && v.isContainer()
 	s.plainCells = s.plainCells || inHash && !isContainer
 	nests := (first || s.children != nil) && depth < maxNestedDepth && len(v.text) <= maxNestedSize && isContainer
+	// JSON has several ways to write these characters, of which a nested type keeps none.
+	nests = nests && !(inHash && (strings.Contains(v.text, `\u`) || strings.Contains(v.text, `\/`)))
 	if nests && first {
 		s.isList, s.children = v.text[0] == '[', []*shape{}
 	}
@@ -114,11 +124,13 @@ func (in *inference) observeChildren(s *shape, v value, depth int) bool {
 		return false
 	}
 	s.objects++
+	position := 0
 	for name, item := range v.children {
 		child := in.child(s, name)
-		if child == nil || !s.isList && child.lastObject == s.objects {
+		if child == nil || !s.isList && (child.lastObject == s.objects || in.inHash && s.positions[name] != position) {
 			return false
 		}
+		position++
 		s.members, child.lastObject = s.members+1, s.objects
 		in.observe(child, item, depth)
 	}
@@ -161,10 +173,15 @@ func (s *shape) isCode() bool {
 
 // scalarType returns the type of a shape that is not nested.
 func (s *shape) scalarType() scalarType {
+	if !s.finite || s.isCode() {
+		return textType
+	}
+	if s.candidates() != 0 {
+		if t, spelled := s.spelling.complete(scalarTypes[bits.TrailingZeros64(s.candidates())]); spelled || !s.isText {
+			return t
+		}
+	}
 	switch {
-	case !s.finite, s.isCode():
-	case s.candidates() != 0:
-		return scalarTypes[bits.TrailingZeros64(s.candidates())]
 	case !s.decimal.rejected:
 		return s.decimal.scalarType()
 	case !s.plainCells && (s.kinds >= 1<<kindBool || s.kinds == 1<<kindCell):

@@ -1,8 +1,8 @@
 // Package table writes hashes and JSON objects as a table in CSV or Parquet, with a row for each
 // key and a column for each field.
 //
-// Both formats need the columns before the first row, and a second scan of a live database could
-// find other ones. A Table therefore saves the rows in a temporary file while it collects the
+// Both formats need the columns before the first row, and a source is read only once.
+// A Table therefore saves the rows in a temporary file while it collects the
 // columns, and then converts that file.
 package table
 
@@ -11,7 +11,9 @@ import (
 	"fmt"
 	"io"
 	"strconv"
+	"unicode/utf8"
 
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/loss"
 	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/export/record"
 )
 
@@ -32,6 +34,8 @@ type Options struct {
 	EmptyAsNull *bool
 	Terminal    bool   // control characters in CSV are escaped
 	TempDir     string // empty for the system's
+	// Losses accepts a table from which cairn load would read other names or values.
+	Losses *loss.Policy
 }
 
 // Table collects rows. Close must be called.
@@ -165,6 +169,10 @@ type Summary struct {
 // Write writes the table as record.CSV or record.Parquet. It can be called once.
 func (t *Table) Write(ctx context.Context, format record.Format, out io.Writer) (s Summary, err error) {
 	if err := t.applyIndexes(); err != nil {
+		return s, err
+	}
+	unnamed := where(t.fields, func(c *column) bool { return c.name == "" || !utf8.ValidString(c.name) })
+	if err := t.checkColumns("a column cannot have an empty or binary name, so these fields would be renamed: %s", unnamed); err != nil {
 		return s, err
 	}
 	columns, counted := t.header(), &countingWriter{Writer: out}

@@ -1,11 +1,9 @@
 package table
 
 import (
-	"fmt"
-	"strings"
-
 	"github.com/tidwall/gjson"
 
+	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/dataset"
 	"github.com/cairndb/cairn/engine/json"
 )
 
@@ -62,13 +60,11 @@ func (v value) children(yield func(name string, child value) bool) {
 // isContainer reports whether v is an array or an object. A field of a hash must have the compact
 // form that cairn load stores, so that nothing but its structure is information.
 func (v value) isContainer() bool {
-	if v.kind != kindCell || v.text == "" || v.text[0] != '[' && v.text[0] != '{' {
+	if v.kind != kindCell {
 		return v.kind >= kindArray
 	}
-	if _, err := json.Parse([]byte(v.text)); err != nil {
-		return false
-	}
-	return len(gjson.Get(v.text, "@ugly").Raw) == len(v.text)
+	_, ok := dataset.ParseContainer(v.text)
+	return ok
 }
 
 func (v value) inHash() bool { return v.kind == kindCell || v.kind == kindNumeric }
@@ -79,18 +75,4 @@ func (v value) json() []byte {
 		return json.AppendQuoted(nil, []byte(v.text))
 	}
 	return []byte(v.text)
-}
-
-// escapeBinary returns bytes in the notation that DuckDB casts to a BLOB. Characters that can
-// start a formula are escaped at the start, so the result never needs an apostrophe.
-func escapeBinary(s string) string {
-	out := make([]byte, 0, len(s))
-	for i := range len(s) {
-		if c := s[i]; c < ' ' || c > '~' || strings.IndexByte(`\'"`, c) >= 0 || i == 0 && needsGuard(s) {
-			out = fmt.Appendf(out, `\x%02X`, c)
-		} else {
-			out = append(out, c)
-		}
-	}
-	return string(out)
 }
