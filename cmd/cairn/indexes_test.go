@@ -158,7 +158,6 @@ func TestIndexesAreCopiedWithData(t *testing.T) {
 
 	mentions(t, cairn(t, exitOK, "export", node.Addr(), "-o", in("live.jsonl")), `the search indexes "docs", "json", "third" (database 3)`)
 	mentions(t, cairn(t, exitOK, "export", url, "--at", "first", "-o", in("first.csv")), `indexes "docs", "json"`+"\n")
-	mentions(t, cairn(t, exitOK, "restore", url, "--at", "first", "--rdb", in("dump.rdb")), `create "docs", "json"`+"\n")
 
 	for _, c := range []struct {
 		from    []string

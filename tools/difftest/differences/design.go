@@ -67,7 +67,7 @@ var keyspace = []Difference{
 	{
 		Name:     "DUMP",
 		Commands: "dump migrate",
-		Cairn:    "`DUMP` writes RDB version 10 (newer for arrays or expiring elements) and does not compress the core types. It fails if the payload exceeds `proto-max-bulk-len`, and omits a stream's `IDMP` history.",
+		Cairn:    "`DUMP` writes the oldest RDB version from 10 that holds the value, without compressing core types. It fails above `proto-max-bulk-len`. Only Cairn restores a stream that retains `IDMP` IDs.",
 		Note:     "Redis 7.0 and all later servers read version 10.",
 	},
 	{

@@ -164,7 +164,7 @@ var fromRedis8 = []Difference{
 	},
 	{
 		Name:     "vector set payloads",
-		Cairn:    "Cairn can restore Redis's `DUMP` payload of a vector set, but Redis cannot restore Cairn's. RDB files exported for Redis omit vector sets. `DEBUG DIGEST-VALUE` returns a different digest.",
+		Cairn:    "Cairn can restore Redis's `DUMP` payload of a vector set, but Redis cannot restore Cairn's. An RDB file for Redis cannot hold vector sets. `DEBUG DIGEST-VALUE` returns a different digest.",
 		Note:     "The payload contains the HNSW graph.",
 		Commands: "dump",
 	},
