@@ -167,16 +167,22 @@ func (c *Console) planRestore(ctx context.Context, s *session, want jobRequest) 
 	if expired {
 		state.Plan += "\nIt has expired since, so it gets the TTL that it had then."
 	}
-	err = c.withKey(ctx, s, want.DB, []string{"TYPE", target}, target, func(_ *wire.Conn, kind wire.Value) error {
-		if kind.Text != "none" {
-			state.Warning = "The current value of " + human.Word(target) + " is overwritten."
-		}
-		return nil
-	})
+	existed, err := c.exists(ctx, s, want.DB, target)
+	switch {
+	case existed && want.Prefix != "":
+		return nil, httpError{http.StatusConflict, human.Word(target) + " already exists: rename or delete it first"}
+	case existed:
+		state.Warning = "The current value of " + human.Word(target) + " is overwritten."
+	}
 	return &job{jobState: state, run: func(ctx context.Context, j *job) error {
 		// The user's permissions may have changed since the plan was made.
 		if err := c.checkReadable(ctx, s, want.DB, key, v.Type); err != nil {
 			return err
+		}
+		if exists, err := c.exists(ctx, s, want.DB, target); err != nil {
+			return err
+		} else if exists && !existed {
+			return fmt.Errorf("%s was created after the plan was made, so nothing was restored", human.Word(target))
 		}
 		return c.withBackups(ctx, s, func(src *restore.Source) error {
 			at, err := src.RestoreKey(ctx, restore.KeyRestore{Target: c.endpoint(s), DB: want.DB, Key: key, At: want.At, Prefix: want.Prefix, ShiftTTL: expired})
@@ -186,4 +192,12 @@ func (c *Console) planRestore(ctx context.Context, s *session, want jobRequest) 
 			return err
 		})
 	}}, err
+}
+
+func (c *Console) exists(ctx context.Context, s *session, db int, key string) (found bool, err error) {
+	err = c.withKey(ctx, s, db, []string{"TYPE", key}, key, func(_ *wire.Conn, kind wire.Value) error {
+		found = kind.Text != "none"
+		return nil
+	})
+	return found, err
 }

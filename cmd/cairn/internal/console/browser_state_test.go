@@ -31,6 +31,8 @@ func TestBrowserState(t *testing.T) {
 		{"PasteLines", tab.pasteLines},
 		{"Keyboard", tab.keyboardOnly},
 		{"SeriesTimes", tab.seriesTimes},
+		{"ImportAgain", tab.importAgain},
+		{"ImportRefusals", tab.importRefusals},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			client := *v
@@ -289,6 +291,58 @@ func (b tab) seriesTimes() {
 	b.openKey("temperature")
 	b.until(`['.series time', '.value .rows:not(.properties)'].every((s) => document.querySelector(s).innerText.includes('1970-01-02 05:30:00'))`)
 	b.lacks("UTC")
+}
+
+func (b tab) startImport() {
+	b.t.Helper()
+	b.click("Import …")
+	b.confirm("Import")
+	b.await(done)
+}
+
+func (b tab) importAgain() {
+	const table = "id,name\n1,lamp\n2,desk\n"
+	b.dropFile("products.csv", table)
+	b.shows("2 new, 0 replaced")
+	b.startImport()
+	b.shows("2 keys (0 new, 2 replaced)")
+
+	b.load(b.server.URL)
+	b.dropFile("products.csv", table)
+	b.shows("imported before")
+	b.startImport()
+	b.expect("DBSIZE", "(integer) 2")
+
+	// Another file of that name may or may not have the same records.
+	b.dropFile("products.csv", table+"3,sofa\n")
+	b.click("Update those records")
+	b.shows("3 keys (1 new, 2 replaced)")
+
+	// The suggested key follows the columns.
+	b.dropFile("parts.csv", "id,name\nsku,label\na,b\n")
+	b.shows("part:a")
+	b.Eval(`document.querySelector('.options details').open = true`)
+	b.enter("[name=header]", "2")
+	b.shows("label: b")
+	b.until(`!document.querySelector('#part-import [name=key]').value.includes('#{id}')`)
+}
+
+func (b tab) importRefusals() {
+	b.visit("import")
+	b.Eval(`{
+		const dataTransfer = new DataTransfer();
+		dataTransfer.items.add(new File(['id,name\n1,', new Uint8Array([0xa3, 0xf3, 0x64, 0x9f]), '\n,none\n'], 'towns.csv'));
+		document.querySelector('.drop').dispatchEvent(new DragEvent('drop', { dataTransfer, bubbles: true }));
+	}`)
+	b.shows("is not UTF-8")
+	b.enter("[name=encoding]", "windows-1250")
+	b.enter("[name=key]", "town:#{id}")
+	b.shows("would be left out")
+	b.click("Accept the loss")
+	b.shows("1 record left out")
+	b.startImport()
+	b.shows("Done, with accepted losses")
+	b.expect("HGET town:1 name", `"Łódź"`)
 }
 
 // TestSearchAcrossTopologyChanges checks that a search lists every key once if its slots fail over

@@ -66,6 +66,7 @@ type Console struct {
 	sessions sessions
 	jobs     jobs
 	uploads  uploads
+	imported importHistory
 	// previewSem limits the concurrent previews of imports, and thus their memory.
 	previewSem chan struct{}
 	// backupSem is held while the backup storage is read.
@@ -198,7 +199,7 @@ func reply(w http.ResponseWriter, v any, err error) {
 		if r, ok := errors.AsType[httpError](err); ok {
 			status = r.status
 		}
-		v = map[string]string{"error": err.Error()}
+		v = map[string]string{"error": err.Error(), "option": string(optionFor(err))}
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)

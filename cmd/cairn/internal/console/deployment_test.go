@@ -154,6 +154,14 @@ func TestEncryptedBackups(t *testing.T) {
 	b.shows("restored:k")
 	v.expect("MGET k restored:k", "1) \"original\"\n2) \"original\"")
 
+	v.rejects("plan", m{"kind": "restore", "key": "k", "at": "before", "prefix": "restored:"}, "already exists")
+	v.expect("DEL k", "(integer) 1")
+	plan := mustPost[jobState](v, "plan", m{"kind": "restore", "key": "k", "at": "before"})
+	v.expect("SET k newer", "OK")
+	mustPost[m](v, "start", m{"id": plan.ID})
+	v.await(failed)
+	v.expect("GET k", `"newer"`)
+
 	other, _ := newIdentity(t)
 	for _, identities := range [][]string{nil, {other}} {
 		locked := openConsole(t, Options{Open: true, Identities: identities}, node.Addr())

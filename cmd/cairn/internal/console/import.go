@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/cli/human"
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/loss"
 	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/dataset"
 	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/load"
 	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/mapping"
@@ -66,7 +67,13 @@ type importPreview struct {
 	Advice *mapping.Advice `json:"advice"` // nil if the file has no readable record
 	Types  []string        `json:"types"`  // to which a column can be converted
 	// Error is a problem with the file or the options. The advice helps the user to correct it.
-	Error   string          `json:"error,omitempty"`
+	Error string `json:"error,omitempty"`
+	// Option accepts the loss that Error describes.
+	Option loss.Option `json:"option,omitempty"`
+	// Choices is set instead of Advice.Key if the suggested prefix is in use. Only the user knows
+	// whether the file updates those records.
+	Choices *keyChoices `json:"choices,omitempty"`
+
 	First   []previewKey    `json:"first"`
 	Index   string          `json:"index"` // the FT.CREATE command
 	Keys    int64           `json:"keys"`
@@ -74,6 +81,11 @@ type importPreview struct {
 	Partial bool            `json:"partial"` // the file has more records than were examined
 	Notes   []string        `json:"notes"`
 	Counts  *load.KeyCounts `json:"counts"` // nil if the target denies the count
+}
+
+type keyChoices struct {
+	Update   string `json:"update"`
+	Separate string `json:"separate"`
 }
 
 type previewKey struct {
@@ -99,17 +111,18 @@ func (c *Console) previewImport(s *session, r *http.Request) (any, error) {
 	return out, c.uploads.use(s, req.File, func(u *upload) error {
 		l, err := load.New(r.Context(), c.endpoint(s))
 		if err == nil {
-			err = out.read(r.Context(), l, u, req)
+			earlierKey := func(records string) string { return c.imported.keyOf(sourceOf(s, u, req), records) }
+			err = out.read(r.Context(), l, u, req, earlierKey)
 		}
 		if err != nil {
-			out.Error = err.Error()
+			out.Error, out.Option = err.Error(), optionFor(err)
 		}
 		return nil
 	})
 }
 
 // advise describes the file, and completes a request that has no key template.
-func (out *importPreview) advise(l *load.Loader, u *upload, req *importRequest) error {
+func (out *importPreview) advise(l *load.Loader, u *upload, req *importRequest, earlierKey func(records string) string) error {
 	format := req.format().ForSurvey()
 	err := format.Validate()
 	if err != nil {
@@ -126,17 +139,30 @@ func (out *importPreview) advise(l *load.Loader, u *upload, req *importRequest) 
 	}
 	out.Advice.Columns = out.Advice.Columns[:min(len(out.Advice.Columns), previewColumns)]
 	if req.Key == "" {
-		if note := load.AvoidCollisions(l, out.Advice, ""); note != "" {
-			out.Notes = append(out.Notes, note)
-		}
-		req.Key, req.Records = out.Advice.Key, cmp.Or(req.Records, out.Advice.Records)
+		req.Records = cmp.Or(req.Records, out.Advice.Records)
+		out.suggestKey(l, earlierKey(req.Records))
+		req.Key = out.Advice.Key
 	}
 	return nil
 }
 
+// suggestKey sets Advice.Key to a template that neither duplicates records nor overwrites unrelated
+// ones, or else sets Choices. earlier is the template of the file's previous import, if any.
+func (out *importPreview) suggestKey(l *load.Loader, earlier string) {
+	plain := out.Advice.Key
+	inUse := load.AvoidCollisions(l, out.Advice, "") != ""
+	switch {
+	case earlier != "":
+		out.Advice.Key = earlier
+		out.Notes = append(out.Notes, "This file has been imported before, with this key.")
+	case inUse:
+		out.Choices, out.Advice.Key = &keyChoices{plain, out.Advice.Key}, ""
+	}
+}
+
 // read makes a dry run, and closes l.
-func (out *importPreview) read(ctx context.Context, l *load.Loader, u *upload, req importRequest) error {
-	if err := out.advise(l, u, &req); err != nil {
+func (out *importPreview) read(ctx context.Context, l *load.Loader, u *upload, req importRequest, earlierKey func(records string) string) error {
+	if err := out.advise(l, u, &req, earlierKey); err != nil || out.Choices != nil {
 		return l.Close(err)
 	}
 	var left load.LeftOut
@@ -221,6 +247,7 @@ func (c *Console) runImport(ctx context.Context, j *job, u *upload, req importRe
 	if err != nil {
 		return fmt.Errorf("%w; nothing was imported", err)
 	}
+	c.imported.add(pastImport{sourceOf(j.session, u, req), req.Key, req.Records})
 	j.log(commandLine(d.Index()))
 	var sent atomic.Int64
 	d.OnKey = func([]string) { sent.Add(1) }
@@ -239,7 +266,7 @@ func (c *Console) runImport(ctx context.Context, j *job, u *upload, req importRe
 	}
 	j.all.mu.Lock()
 	defer j.all.mu.Unlock()
-	j.Skipped = left.Skipped
+	j.Skipped, j.Incomplete = left.Skipped, left.Skipped > 0
 	return nil
 }
 

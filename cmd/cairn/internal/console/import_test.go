@@ -88,8 +88,8 @@ func TestSecondImport(t *testing.T) {
 	v.expect("HSET product:1 name old", "(integer) 1")
 	v.expect("FT.CREATE products PREFIX 1 product: SCHEMA price NUMERIC", "OK")
 	table := v.upload("products.csv", "id,price\n1,5\n2,free\n")
-	if p := mustPost[importPreview](v, "import/preview", table); p.Counts.Replaced != 0 || p.Advice.Index == "products" {
-		t.Errorf("got the advice %+v, with %s", p.Advice, p.Counts)
+	if p := mustPost[importPreview](v, "import/preview", table); p.Advice.Key != "" || p.Choices.Update != "product:#{id}" || p.Advice.Index == "products" {
+		t.Errorf("got the advice %+v, with the choices %+v", p.Advice, p.Choices)
 	}
 	table.Key = "product:#{id}"
 	if p := mustPost[importPreview](v, "import/preview", table); p.Counts.Replaced != 1 || !strings.Contains(strings.Join(p.Notes, ""), "rejects 1 record") {

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/loss"
 	"github.com/cairndb/cairn/cmd/cairn/internal/operate/admin"
 	"github.com/cairndb/cairn/engine/wake"
 	"github.com/cairndb/cairn/server/wire"
@@ -43,6 +44,10 @@ type jobState struct {
 	Warning string `json:"warning,omitempty"`
 	// Skipped counts the records of an import that did not become keys.
 	Skipped int64 `json:"skipped,omitempty"`
+	// Incomplete is set if the job has had a loss that the user accepted.
+	Incomplete bool `json:"incomplete,omitempty"`
+	// Option accepts the loss because of which the job has failed.
+	Option loss.Option `json:"option,omitempty"`
 	// File is the name of the file that the page must download once the job has started.
 	File string `json:"file,omitempty"`
 }
@@ -205,7 +210,7 @@ func (all *jobs) begin(s *session, id string) error {
 		case ctx.Err() != nil:
 			j.State = stopped
 		case err != nil:
-			j.State = failed
+			j.State, j.Option = failed, optionFor(err)
 		default:
 			j.State = done
 		}
@@ -245,6 +250,9 @@ type jobRequest struct {
 	Prefix  string // restore: prepended to the key's name
 
 	Import importRequest
+
+	Accept    []loss.Option // see losses.go
+	UTCOffset int           // export: of the browser, in minutes
 }
 
 // plan plans a job and returns its description.
@@ -269,6 +277,7 @@ func (c *Console) plan(s *session, r *http.Request) (any, error) {
 	case "export":
 		j, err = c.planExport(r.Context(), s, want)
 	case "import":
+		want.Import.Partial = want.Import.Partial || slices.Contains(want.Accept, loss.Partial)
 		j, err = c.planImport(r.Context(), s, want.Import)
 	case "restore":
 		j, err = c.planRestore(r.Context(), s, want)

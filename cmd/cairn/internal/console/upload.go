@@ -2,6 +2,7 @@ package console
 
 import (
 	"crypto/rand"
+	"crypto/sha256"
 	"fmt"
 	"io"
 	"net/http"
@@ -27,7 +28,8 @@ var errNoUpload = httpError{http.StatusGone, "the console no longer has this fil
 type upload struct {
 	id, name string
 	size     int64
-	file     *os.File // only ReadAt and WriteAt are used, so its offset stays 0
+	digest   [sha256.Size]byte // of the content
+	file     *os.File          // only ReadAt and WriteAt are used, so its offset stays 0
 	idle     *time.Timer
 	refs     int // the session, and each request or job that uses the file
 }
@@ -122,7 +124,9 @@ func (c *Console) receiveUpload(s *session, r *http.Request) (any, error) {
 		return nil, err
 	}
 	err = c.uploads.use(s, id, func(u *upload) error {
-		_, err := io.CopyN(io.NewOffsetWriter(u.file, 0), r.Body, u.size)
+		hash := sha256.New()
+		_, err := io.CopyN(io.MultiWriter(io.NewOffsetWriter(u.file, 0), hash), r.Body, u.size)
+		hash.Sum(u.digest[:0])
 		return err
 	})
 	if err != nil {

@@ -21,7 +21,7 @@ async function request(path, options) {
   const body = type.startsWith('application/json') ? await response.json()
     : { error: (type.startsWith('text/plain') && (await response.text()).trim()) || `The request failed with HTTP status ${response.status}.` };
   if (response.status === 401) throw new Unauthorized(body.error);
-  throw Object.assign(new Error(inLocalTime(body.error)), { status: response.status });
+  throw Object.assign(new Error(inLocalTime(body.error)), { status: response.status, option: body.option });
 }
 
 const send = async (path, options) => (await request(path, options)).json();

@@ -3,16 +3,19 @@
 import { api } from './api.js';
 import { ask, el, show, submit, waitFor } from './dom.js';
 import { count, many } from './format.js';
-import { inLocalTime, localISO } from './time.js';
+import { inLocalTime, localISO, utcOffset } from './time.js';
 
 const states = { running: 'Running', done: 'Done', failed: 'Failed', stopped: 'Stopped' };
 const verbs = { delete: 'Delete keys', export: 'Download', import: 'Import', restore: 'Restore' };
+const started = new Map(); // the requests of the jobs that this page has started, by ID
 const dismissed = new Set();
 
 // propose plans a job, shows the plan, and starts the job if the user confirms.
 async function propose(request, waitText = 'Querying the nodes. Nothing changes yet.') {
-  const job = await waitFor(waitText, 'Planning failed', api('plan', request));
+  const planned = api('plan', { ...request, utcOffset: utcOffset(Date.now()) }).catch((error) => (error.option ? { refusal: error } : Promise.reject(error)));
+  const job = await waitFor(waitText, 'Planning failed', planned);
   if (!job) return;
+  if (job.refusal) return offerLoss(request, job.refusal.option, job.refusal.message);
   const plan = el('pre', null, inLocalTime(job.plan));
   if (job.idle) {
     await ask(job.title, [el('p', null, 'There is nothing to do.'), plan], [{ text: 'Close', main: true }]);
@@ -20,8 +23,15 @@ async function propose(request, waitText = 'Querying the nodes. Nothing changes 
   }
   await submit(job.title, [plan, job.warning && el('p', { class: 'caution' }, job.warning)], { text: verbs[job.kind] ?? 'Start', danger: !!job.warning }, async () => {
     await api('start', { id: job.id });
+    started.set(job.id, request);
     if (job.file) el('a', { href: 'api/download/' + job.id, download: job.file }).click();
   });
+}
+
+// offerLoss plans a rejected request again if the user accepts its loss.
+async function offerLoss(request, option, cause) {
+  const accepted = await ask('The result would be incomplete', el('p', { class: 'caution' }, cause), [{ text: 'Cancel' }, { text: 'Accept the loss', value: true, main: true, danger: true }]);
+  if (accepted) await propose({ ...request, accept: [...request.accept ?? [], option] });
 }
 
 const measures = { keys: 'number of keys', bytes: 'bytes of keys and values', load: 'load, measured for 10 seconds', slots: 'number of slots' };
@@ -71,13 +81,14 @@ export function jobList(into, kinds, ended, watched = kinds) {
 
 function jobCard(job) {
   return el('div', { class: 'card job' },
-    el('div', { class: 'row' }, el('span', { class: 'dot ' + ({ running: 'warn', failed: 'bad', stopped: 'off' }[job.state] ?? (job.skipped ? 'warn' : '')) }),
-      el('strong', null, job.title), el('span', { class: 'soft' }, states[job.state]),
+    el('div', { class: 'row' }, el('span', { class: 'dot ' + ({ running: 'warn', failed: 'bad', stopped: 'off' }[job.state] ?? (job.incomplete ? 'warn' : '')) }),
+      el('strong', null, job.title), el('span', { class: 'soft' }, states[job.state], job.state === 'done' && job.incomplete && ', with accepted losses'),
       job.state === 'running'
         ? el('button', { class: 'tiny push', onclick: () => api('stop', { id: job.id }) }, 'Stop')
         : el('button', { class: 'tiny push', onclick: (event) => { dismissed.add(job.id); event.currentTarget.closest('.job').hidden = true; } }, 'Dismiss')),
     job.total > 0 && job.state !== 'done' && el('progress', { value: job.done, max: job.total, 'aria-label': 'Progress' }),
     job.kind === 'import' && job.state === 'running' && el('p', { class: 'soft small' }, count(job.done), job.total ? ` of ${count(job.total)} records sent` : ' records checked'),
     job.skipped > 0 && el('p', { class: 'pending' }, `${many(job.skipped, 'record was', 'records were')} left out.`),
-    job.lines.length > 0 && el('pre', null, inLocalTime(job.lines.join('\n'))));
+    job.lines.length > 0 && el('pre', null, inLocalTime(job.lines.join('\n'))),
+    job.option && started.has(job.id) && el('p', null, el('button', { onclick: () => offerLoss(started.get(job.id), job.option, job.lines.at(-1)) }, 'Repeat, accepting the loss …')));
 }
