@@ -87,7 +87,7 @@ func (t *Txn) commit() error {
 	if t.deltas.omitted > 0 {
 		kind = wal.KindDeltas
 	}
-	end, err := t.apply(kind, slots)
+	end, err := t.applyObserved(kind, slots)
 	if err != nil {
 		return err
 	}

@@ -16,6 +16,8 @@ type commitQueue struct {
 
 	mu         sync.Mutex // guards the list and its entries
 	head, tail *Txn
+
+	observers observers
 }
 
 // queuedCommit is a transaction's entry in the commitQueue.

@@ -45,8 +45,8 @@
 // disk (reads.go, fetch.go); an iteration merges both (scan.go, subiter.go). Records from another
 // node are applied by replica*.go, and slots are transferred by slot*.go. format.go raises the data
 // format when a key needs it. metadata.go stores the function libraries and the search catalog, and
-// indexer.go serves the search indexes. offline.go and build.go work on a store that is not open.
-// meter.go, fold.go and removal.go bound the memory of a transaction.
+// indexer.go and observer.go serve search. offline.go and build.go work on a store that is not
+// open. meter.go, fold.go and removal.go bound the memory of a transaction.
 //
 // The background workers are:
 //

@@ -16,6 +16,7 @@ import (
 //	world    (shared by transactions that lock slots; exclusive for store-wide transactions)
 //	slots, in ascending order
 //	format.mu
+//	observers.gate (shared by commits; exclusive for Observe)
 //	closeMu  (shared by reads that hold no slot lock; exclusive for Close)
 //	drainer.mu, then drainer.batch (FLUSHALL also takes the latter)
 //	publish lock (shared by ordinary commits and by scans; otherwise exclusive)

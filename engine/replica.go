@@ -230,7 +230,7 @@ func (a *applier) apply(ctx context.Context, batch []logrecord.Record) (done int
 		return 0, err
 	}
 	a.lock(batch, true)
-	done, err = a.commit(batch)
+	done, err = a.commitObserved(batch)
 	if a.t.finish(); err == nil {
 		s.clearLogRepaired()
 	}

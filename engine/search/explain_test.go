@@ -59,7 +59,7 @@ func TestExplanationOfAChangedKey(t *testing.T) {
 			f.write("HSET", "changed", "t", "red red quick brown fox")
 			f.write("DEL", "deleted")
 		})
-		if checkExplanations(t, r, res.Hits); len(res.Hits) != 2 {
+		if checkExplanations(t, r, res.Hits); len(res.Hits) != 3 {
 			t.Errorf("%s: got %s", scorer, summary(res.Total, res.Hits))
 		}
 	}

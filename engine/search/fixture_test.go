@@ -20,7 +20,6 @@ import (
 	"github.com/cairndb/cairn/engine/search/source"
 	"github.com/cairndb/cairn/engine/types"
 	"github.com/cairndb/cairn/engine/types/document"
-	"github.com/cairndb/cairn/tools/poll"
 )
 
 // fixture is a store with the index "i". Its clock does not advance, and expired keys are not
@@ -58,18 +57,27 @@ func newFixture(t testing.TB, segmentDocs int) *fixture {
 	t.Cleanup(func() { must(t, f.indexes.Close()) })
 	f.shard = NewShard(f.store, f.indexes, func() Limits { return f.limits })
 	t.Cleanup(func() {
-		if n := f.shard.running.Load(); n != 0 {
+		if n := f.shard.running.Load() + f.shard.preserved.Load(); n != 0 {
 			t.Errorf("finished queries hold %d bytes", n)
 		}
 	})
 	return f
 }
 
-// create defines the index, and waits for its backfill.
+// reopenIndexes loads the indexes from their files, as a restart does.
+func (f *fixture) reopenIndexes() {
+	must(f.t, f.indexes.Close())
+	var err error
+	f.indexes, err = index.Open(f.store, index.Options{DocumentMemory: 8 << 20})
+	must(f.t, err)
+	f.shard = NewShard(f.store, f.indexes, func() Limits { return f.limits })
+}
+
+// create defines the index.
 func (f *fixture) create(args []string) {
 	_, err := f.indexes.Put(f.t.Context(), index.Entry{Name: "i", Version: index.Version{Counter: 1}, Args: args})
 	must(f.t, err)
-	poll.Until(f.t, "the backfill ends", func() bool { return len(f.search(request("*")).Warnings) == 0 })
+	must(f.t, f.indexes.AwaitBuilt(f.t.Context(), 0, "i", index.AllFields))
 }
 
 func declare(t testing.TB, definition string) *fixture {

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/engine/search/source"
 )
 
@@ -21,7 +22,7 @@ func numbered(format string, count int) string {
 }
 
 // All values but the first two are below the fixture's limit of 1 MiB, and grow when analyzed.
-func TestLargeDocumentIsAnIndexingFailure(t *testing.T) {
+func TestLargeDocumentFailsQueries(t *testing.T) {
 	t.Parallel()
 	array := func(item string, count int) string { return "[" + strings.Repeat(item+",", count) + item + "]" }
 	for _, c := range []struct{ path, kind, small, large string }{
@@ -52,18 +53,73 @@ func TestLargeDocumentIsAnIndexingFailure(t *testing.T) {
 			txn.LockWorld()
 			defer txn.Discard()
 			must(t, apply(txn, f.store.Key("k"), []string{set, "k", "f", c.large}))
-			res, err := f.gather(txn, request("*"), 1)
-			if must(t, err); res.Total != 1 {
-				t.Errorf("got %d documents in the transaction, want 1", res.Total)
+			wantError := func(txn *engine.Txn) {
+				t.Helper()
+				if _, err := f.gather(txn, request("*"), 1); err == nil || !strings.Contains(err.Error(), `key "k" cannot be indexed`) {
+					t.Errorf("got %v, want an error that names the key", err)
+				}
+				partial := request("*")
+				partial.AllowPartial = true
+				res, err := f.gather(txn, partial, 1)
+				if must(t, err); res.Total != 1 || len(res.Warnings) != 1 {
+					t.Errorf("got %d documents and the warnings %q, want one of each", res.Total, res.Warnings)
+				}
 			}
+			wantError(txn)
 			must(t, txn.Commit())
+			wantError(nil)
+			f.reopenIndexes()
+			wantError(nil)
 
 			info, err := f.indexes.Info(t.Context(), 0, "i")
 			if must(t, err); info.Docs != 1 || info.LastErrorKey != "k" || !strings.Contains(info.LastError, "total-memory") {
 				t.Errorf("got %+v, want one document and a failure of k", info)
 			}
+			f.write(set, "k", "f", c.small)
+			if res := f.search(request("*")); res.Total != 2 {
+				t.Errorf("got %d documents after the correction, want 2", res.Total)
+			}
+			f.write(set, "k", "f", c.large)
+			wantError(nil)
+			f.write("DEL", "k")
+			f.search(request("*"))
 		})
 	}
+}
+
+func TestLargeShapeFailsOnlyShapeQueries(t *testing.T) {
+	t.Parallel()
+	f := declare(t, "SCHEMA s GEOSHAPE FLAT")
+	f.write("HSET", "k", "s", "POLYGON(("+numbered("%d 0", 10_001)+",0 1))")
+	within := request("@s:[INTERSECTS $p]")
+	within.Options.Params = map[string][]byte{"p": []byte("POINT(1 0.5)")}
+	for _, step := range []func(){func() {}, func() { f.write("HSET", "k", "other", "x") }, f.reopenIndexes} {
+		step()
+		if res := f.search(request("*")); res.Total != 1 {
+			t.Errorf("got %d documents, want 1", res.Total)
+		}
+		if _, err := f.gather(nil, within, 1); err == nil || !strings.Contains(err.Error(), "simplify the shape") {
+			t.Errorf("got %v, want an error about the shape", err)
+		}
+	}
+	f.write("HSET", "k", "s", "POLYGON((0 0,10000 0,0 1))")
+	if res := f.search(within); res.Total != 1 {
+		t.Errorf("got %d shapes after the correction, want 1", res.Total)
+	}
+}
+
+func TestSortByLongValues(t *testing.T) {
+	t.Parallel()
+	f := declare(t, "SCHEMA t TEXT")
+	common := strings.Repeat("x", 300)
+	for key, value := range map[string]string{"a": common + "3", "b": common + "1", "c": common + "2", "d": common[:40], "e": common[:40] + "y"} {
+		f.write("HSET", key, "t", value)
+	}
+	r := request("*")
+	r.SortBy, r.Load, r.Limit = "t", nil, 3
+	f.expect(r, "5 d b c")
+	r.Descending = true
+	f.expect(r, "5 e a c")
 }
 
 func TestLargeDocumentsAreLoadedInTurn(t *testing.T) {

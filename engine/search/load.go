@@ -1,7 +1,6 @@
 package search
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"math"
@@ -21,6 +20,8 @@ type stored struct {
 	found bool       // the key exists, and an index can read it
 	raw   schema.Raw // the indexed values
 	row   expr.Row
+	// fingerprint replaces raw, if that is nil.
+	fingerprint uint64
 }
 
 // maxIdleBytes is the document size above which a transaction drops its buffers after the read.
@@ -38,10 +39,9 @@ func (doc *stored) bytes() int {
 }
 
 // read returns the indexed values of a key and, if loader is not nil, the values to return to the
-// client. Both are read under one lock.
+// client. Both are from the snapshot, if there is one.
 func (x *run) read(name []byte, loader *source.Loader) (stored, error) {
-	values, _ := x.shard.indexes.DocumentLimits()
-	rowBytes := int(min(cmp.Or(x.limits.MaxBytes, source.MaxBytes), source.MaxBytes))
+	values, rowBytes := x.readLimits()
 	x.profile.Loaded++
 	if !x.mayReadLarge() {
 		doc, err := x.readWithin(name, loader, min(values, x.smallBytes()), min(rowBytes, x.smallBytes()))
@@ -55,8 +55,8 @@ func (x *run) read(name []byte, loader *source.Loader) (stored, error) {
 	doc, err := x.readWithin(name, loader, values, rowBytes)
 	switch {
 	case !errors.Is(err, source.ErrTooLarge):
-	case !doc.found: // the index excludes the key
-		err = nil
+	case !doc.found:
+		err = x.omitKey(name, err)
 	case rowBytes < source.MaxBytes:
 		err = x.memory.Exceeded()
 	}
@@ -76,7 +76,13 @@ func (x *run) readWithin(name []byte, loader *source.Loader, values, rowBytes in
 		}()
 	}
 	k.DB = x.shard.store.DB(x.q.DB)
-	x.barrier = max(x.barrier, t.Barrier())
+	saved, err := x.findSaved(name)
+	if err != nil {
+		return stored{}, err
+	}
+	if saved != nil {
+		return x.snapshot.state(saved, loader != nil)
+	}
 	if x.mayReadLarge() {
 		doc.raw, doc.found, err = source.ExtractWithin(t, k, x.schema, values)
 	} else {
@@ -91,7 +97,22 @@ func (x *run) readWithin(name []byte, loader *source.Loader, values, rowBytes in
 	return doc, err
 }
 
+// findSaved returns the snapshot's copy of a key whose slot is locked. If there is none, x.txn reads
+// the key as of the snapshot.
+func (x *run) findSaved(name []byte) (*savedKey, error) {
+	saved, err := x.snapshot.find(name)
+	if x.snapshot == nil {
+		x.barrier = max(x.barrier, x.txn.Barrier())
+	} else { // the view's barrier covers the snapshot
+		x.txn.SetNow(x.snapshot.now)
+	}
+	return saved, err
+}
+
 func (doc *stored) has(fingerprint uint64) bool {
+	if doc.raw == nil {
+		return doc.found && doc.fingerprint == fingerprint
+	}
 	return doc.found && doc.raw.Fingerprint() == fingerprint
 }
 
@@ -109,12 +130,16 @@ func (x *run) analyze(name []byte, doc stored) (*schema.Document, error) {
 		}
 	}
 	_, memory := x.shard.indexes.DocumentLimits()
-	d, _ := x.schema.AnalyzeWithin(name, doc.raw, memory) // an error excludes the key
-	return d, nil
+	d, err := x.schema.AnalyzeWithin(name, doc.raw, memory)
+	if errors.Is(err, schema.ErrTooLarge) {
+		return nil, x.omitKey(name, err)
+	}
+	return d, nil // an invalid value excludes the key
 }
 
-// load reads a candidate. If its key has changed, it evaluates the query on the new state, updates
-// c and returns the new document. ok is false if the key no longer matches.
+// load reads a candidate. If its document predates FT.ALTER, it evaluates the query on the key,
+// updates c and returns the new document. ok is false if that does not match, or if the key's slot
+// has been dropped.
 func (x *run) load(ctx context.Context, c *plan.Candidate, loader *source.Loader, o plan.Order) (row expr.Row, changed *schema.Document, ok bool, err error) {
 	if err = ctx.Err(); err != nil {
 		return nil, nil, false, err
@@ -124,7 +149,9 @@ func (x *run) load(ctx context.Context, c *plan.Candidate, loader *source.Loader
 		return doc.row, nil, err == nil, err
 	}
 	if changed, err = x.analyze(c.Key, doc); changed != nil {
+		whole := c.Sort
 		ok, err = x.matches.Reevaluate(ctx, c, changed, o)
+		c.Sort = whole // that of the document may be truncated
 	}
 	return doc.row, changed, ok, err
 }
@@ -178,6 +205,15 @@ func (x *run) storedVectors(name []byte, fingerprint uint64, field int) ([][]flo
 	return d.Fields[field].Vectors, nil
 }
 
+// sortValue implements plan.Config.SortValue.
+func (x *run) sortValue(name []byte, field int) (expr.Value, error) {
+	doc, err := x.read(name, nil)
+	if err != nil || !doc.found {
+		return expr.Value{}, err
+	}
+	return x.schema.SortValue(doc.raw, field), x.ctx.Err()
+}
+
 // storedPayload implements plan.Config.StoredPayload.
 func (x *run) storedPayload(name []byte) ([]byte, error) {
 	if !x.mayReadLarge() {
@@ -203,7 +239,14 @@ func (x *run) payloadWithin(name []byte, limit int) ([]byte, error) {
 		}()
 	}
 	k.DB = x.shard.store.DB(x.q.DB)
-	x.barrier = max(x.barrier, t.Barrier())
+	saved, err := x.findSaved(name)
+	if err != nil {
+		return nil, err
+	}
+	if saved != nil {
+		_, err = x.snapshot.state(saved, false)
+		return saved.payload, err
+	}
 	return source.Payload(t, k, x.schema, len(x.q.Payload), limit)
 }
 

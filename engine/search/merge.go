@@ -14,11 +14,18 @@ import (
 // hits in the first request.
 const eagerResults = 100
 
+// winnerMargins has an entry for each attempt to load only the winners: the number of hits on each
+// side of the page that are loaded too, because concurrent writes can move them into it.
+var winnerMargins = []int{0, 64, 1024}
+
 // Gather answers r from the given number of shards. queryShards sends a request to all of them, and
 // returns results that count each slot once. For large results Gather first asks for names and sort
-// keys, and then for the fields of only those hits that are in the final result (the winners), so
-// it may call queryShards up to four times.
+// keys, and then repeats the search with the fields of only those hits that are in the final result
+// (the winners). The answer comes entirely from the last call, and so from one snapshot per shard.
 func Gather(ctx context.Context, r *Request, shards int, queryShards func(context.Context, *Request) ([]*Result, error)) (*Result, error) {
+	if r.Companion != nil {
+		return gatherPair(ctx, r, queryShards)
+	}
 	first := *r
 	switch {
 	case shards <= 1:
@@ -34,61 +41,58 @@ func Gather(ctx context.Context, r *Request, shards int, queryShards func(contex
 	if err != nil {
 		return nil, err
 	}
-	if res := Merge(r, parts); !r.ExplainScore || res.explained() {
-		complete, err := requestWinners(ctx, r, res, queryShards)
-		if err != nil {
-			return nil, err
-		}
-		if complete {
+	first.Skip, first.LoadAll = 0, true
+	for attempt := 0; ; attempt++ {
+		complete := attempt == 0 || !slices.ContainsFunc(parts, func(p *Result) bool { return !p.Complete })
+		if res := Merge(r, parts); complete && res.satisfies(r) || attempt > 0 && first.Winners == nil {
 			return res, nil
 		}
+		if first.Winners = nil; complete && !r.ExplainScore && attempt < len(winnerMargins) {
+			first.Winners = winners(r, parts, winnerMargins[attempt])
+		}
+		if parts, err = queryShards(ctx, &first); err != nil {
+			return nil, err
+		}
 	}
-	// The key of a winning hit has changed, or its shard did not expect it to win and has not
-	// explained it. Repeat the search with loading, which reevaluates a changed key and falls back
-	// to the next candidate.
-	first.Skip, first.LoadAll = 0, true
-	if parts, err = queryShards(ctx, &first); err != nil {
+}
+
+// satisfies reports whether the hits have all that r asks for.
+func (res *Result) satisfies(r *Request) bool {
+	loaded := r.Load == nil || !slices.ContainsFunc(res.Hits, func(h Hit) bool { return !h.Loaded })
+	return loaded && (!r.ExplainScore || res.explained())
+}
+
+// winners returns the keys of the page of r, and of margin hits on each side.
+func winners(r *Request, parts []*Result, margin int) (keys []Hit) {
+	wide := *r
+	wide.Offset = max(r.Offset-margin, 0)
+	wide.Limit = min(r.wanted(), math.MaxInt-margin) + margin - wide.Offset
+	for _, h := range Merge(&wide, parts).Hits {
+		keys = append(keys, Hit{Key: h.Key})
+	}
+	return keys
+}
+
+// gatherPair answers a request with a companion, in one round.
+func gatherPair(ctx context.Context, r *Request, queryShards func(context.Context, *Request) ([]*Result, error)) (*Result, error) {
+	first, second := *r, *r.Companion
+	first.LoadAll, second.LoadAll, first.Companion = true, true, &second
+	parts, err := queryShards(ctx, &first)
+	if err != nil {
 		return nil, err
 	}
-	return Merge(r, parts), nil
-}
-
-// requestWinners loads the hits of res that still need it, and reports whether all were unchanged.
-func requestWinners(ctx context.Context, r *Request, res *Result, queryShards func(context.Context, *Request) ([]*Result, error)) (bool, error) {
-	var winners []Hit
-	for _, h := range res.Hits {
-		if r.Load != nil && !h.Loaded {
-			winners = append(winners, h)
+	companions := make([]*Result, len(parts))
+	for i, p := range parts {
+		companions[i] = p.Companion
+	}
+	if slices.Contains(companions, nil) { // a node of an earlier release has ignored the field
+		if companions, err = queryShards(ctx, &second); err != nil {
+			return nil, err
 		}
 	}
-	if len(winners) == 0 {
-		return true, nil
-	}
-	second := *r
-	second.Winners = winners
-	parts, err := queryShards(ctx, &second)
-	return err == nil && fillUnloadedHits(res, parts), err
-}
-
-// fillUnloadedHits replaces the hits of res that are not loaded, and reports whether parts had all
-// of them.
-func fillUnloadedHits(res *Result, parts []*Result) bool {
-	loaded := map[string]*Hit{}
-	for _, p := range parts {
-		for i := range p.Hits {
-			loaded[string(p.Hits[i].Key)] = &p.Hits[i]
-		}
-	}
-	for i := range res.Hits {
-		if h := &res.Hits[i]; !h.Loaded {
-			found := loaded[string(h.Key)]
-			if found == nil {
-				return false
-			}
-			*h = *found
-		}
-	}
-	return true
+	res := Merge(r, parts)
+	res.Companion = Merge(r.Companion, companions)
+	return res, nil
 }
 
 // Merge combines the results of shards: it removes duplicates, keeps the nearest k for KNN, orders
@@ -126,7 +130,7 @@ func Merge(r *Request, parts []*Result) *Result {
 }
 
 // removeDuplicates keeps only one hit for each key. Two nodes can report the same key while its
-// slot migrates.
+// slot migrates, if one of them ignores Query.Exclude.
 func (res *Result) removeDuplicates() {
 	seen := make(map[string]struct{}, len(res.Hits))
 	res.Hits = slices.DeleteFunc(res.Hits, func(h Hit) bool {

@@ -54,10 +54,25 @@ type Query struct {
 	Payload []byte         // for the scorer HAMMING
 	InKeys  [][]byte       // if not empty, only these keys can match
 	Slots   *index.SlotSet // nil for all slots
+	// Exclude lists the keys that another shard has counted, which are being migrated to this one.
+	Exclude [][]byte
+	// AllowPartial replaces the error about a key that cannot be indexed with a warning.
+	AllowPartial bool
 	// Timeout is applied by the coordinator. Zero selects the default, and a negative value
 	// disables the timeout. A Shard ignores Timeout and uses only its context.
 	Timeout time.Duration
+
+	// The following optional functions are not sent to other nodes.
+
+	// Pause calls wait, which waits for the index to be built and can take the entire timeout.
+	Pause func(wait func() error) error
+	// OnView is called once the query's documents are fixed. list returns the keys of those in some
+	// slots, or false if there are more than limit.
+	OnView func(list KeyLister) error
 }
+
+// KeyLister is the argument of Query.OnView.
+type KeyLister func(slots *index.SlotSet, limit int) (names [][]byte, ok bool, err error)
 
 // Request asks for the best matches of a query. They are ordered by SortBy if it is set, otherwise
 // by distance for KNN, otherwise by descending score. Ties are broken by key name.
@@ -72,6 +87,9 @@ type Request struct {
 	WithScores    bool
 	ExplainScore  bool // requires WithScores
 	Profile       bool
+	// Companion is a second request that runs on the same snapshot of each shard. It shares the
+	// index, the slots and Load with this one.
+	Companion *Request
 
 	// Gather sets the remaining fields.
 
@@ -82,8 +100,7 @@ type Request struct {
 	// LoadAll also loads the KNN hits that rank after Offset+Limit on their shard. They can be in
 	// the final result if nearer documents on other shards displace the hits that rank before them.
 	LoadAll bool
-	// Winners, if set, replaces the search with a load of hits that Gather has selected. The shard
-	// loads those that are in its Slots and have not changed.
+	// Winners, if set, restricts loading to the hits with these keys.
 	Winners []Hit
 }
 
@@ -107,6 +124,11 @@ type Result struct {
 	Hits     []Hit
 	Omitted  int // the hits that precede Hits; see Request.OmitSkipped
 	Warnings []string
+	// Complete is false if a node of an earlier release has answered Request.Winners with only those
+	// hits.
+	Complete bool
+	// Companion answers Request.Companion.
+	Companion *Result
 	// Reach is the reply barrier: the log offset on which a shard's result depends. Merge leaves it
 	// zero.
 	Reach engine.Offset

@@ -5,10 +5,8 @@ import (
 	"slices"
 
 	"github.com/cairndb/cairn/engine"
-	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/engine/search/aggregate"
 	"github.com/cairndb/cairn/engine/search/expr"
-	"github.com/cairndb/cairn/engine/search/index"
 	"github.com/cairndb/cairn/engine/search/plan"
 	"github.com/cairndb/cairn/engine/search/schema"
 	"github.com/cairndb/cairn/engine/search/source"
@@ -18,19 +16,16 @@ import (
 // particular order. It holds its segments until Close, and is not safe for concurrent use.
 type Rows struct {
 	x        *run
-	warnings []string
 	order    plan.Order
 	maxScore float64 // divides the scores if it is positive
 
 	sortable []int // fields that always come from the index, in their normalized form
 	plain    []int // fields that come from the index unless the key is loaded
-	loader   *source.Loader
-	loads    bool // every key is loaded
+	loads    bool  // every key is loaded
 
 	cursor      *plan.Cursor // nil for KNN
 	batch       []plan.Candidate
-	preloaded   int           // how many candidates of batch are preloaded
-	skipped     index.SlotSet // see TakeSkipped
+	preloaded   int // how many candidates of batch are preloaded
 	fingerprint uint64
 	count       int // see Count
 }
@@ -50,11 +45,11 @@ func (s *Shard) Rows(ctx context.Context, t *engine.Txn, q *Query, w Wanted) (*R
 
 func (r *Rows) start(ctx context.Context, w Wanted) (err error) {
 	x := r.x
-	if err = x.match(ctx, false); err != nil {
+	x.streams = true
+	if err = x.openView(ctx, func() (int, error) { return r.prepare(w) }); err != nil {
 		return err
 	}
-	r.warnings = x.warnings()
-	if err = r.selectColumns(w); err != nil {
+	if err = x.match(ctx, false); err != nil {
 		return err
 	}
 	if w.Scores && x.scorer == plan.BM25StdNorm {
@@ -70,13 +65,33 @@ func (r *Rows) start(ctx context.Context, w Wanted) (err error) {
 		return err
 	}
 	r.cursor = x.matches.Cursor(w.Scores)
+	switch scoringReadsKeys := x.scorer == plan.Hamming || len(x.parsed.Yielded()) > 0; {
+	case scoringReadsKeys || x.view.Indexing:
+	case r.loads || slices.ContainsFunc(r.plain, func(i int) bool { return x.schema.Fields[i].Type != schema.Numeric }):
+		x.snapshot.enter(loading)
+	default:
+		x.closeSnapshot()
+	}
 	return nil
+}
+
+// prepare is the argument of openView.
+func (r *Rows) prepare(w Wanted) (fields int, err error) {
+	if err = r.x.parse(r.x.q); err != nil {
+		return 0, err
+	}
+	err = r.selectColumns(w)
+	fields = r.x.parsed.FieldsUsed()
+	for _, i := range slices.Concat(r.sortable, r.plain) {
+		fields = max(fields, i+1)
+	}
+	return fields, err
 }
 
 // selectColumns decides where each column comes from.
 func (r *Rows) selectColumns(w Wanted) (err error) {
 	s, sel := r.x.schema, w.Load
-	r.loads = sel.All || len(sel.Fields) > 0
+	r.loads, r.sortable, r.plain = sel.All || len(sel.Fields) > 0, nil, nil
 	sel.Fields, sel.Typed = slices.Clip(sel.Fields), true
 	for _, name := range w.Fields {
 		if slices.ContainsFunc(sel.Fields, func(p source.Projection) bool { return p.Name() == name }) {
@@ -96,7 +111,7 @@ func (r *Rows) selectColumns(w Wanted) (err error) {
 		}
 		sel.Fields = append(sel.Fields, source.Projection{Identifier: name})
 	}
-	r.loader, err = source.NewLoader(s, sel)
+	r.x.loader, err = source.NewLoader(s, sel)
 	return err
 }
 
@@ -107,8 +122,7 @@ func sortKeyEqualsValue(s *schema.Schema, f *schema.Field) bool {
 	return s.On == schema.OnHash && (f.Type == schema.Numeric || f.Type == schema.Tag || f.Type == schema.Text)
 }
 
-// Next returns the next row, which belongs to the caller, or false at the end. It skips documents
-// that no longer match.
+// Next returns the next row, which belongs to the caller, or false at the end.
 func (r *Rows) Next(ctx context.Context) (expr.Row, bool, error) {
 	r.x.ctx = ctx
 	defer r.x.endTurn()
@@ -119,6 +133,7 @@ func (r *Rows) Next(ctx context.Context) (expr.Row, bool, error) {
 			}
 			var err error
 			if r.batch, err = r.cursor.Next(ctx); len(r.batch) == 0 {
+				r.x.closeSnapshot()
 				return nil, false, MapTimeout(err)
 			}
 		}
@@ -147,9 +162,8 @@ func (r *Rows) row(ctx context.Context, c *plan.Candidate) (row expr.Row, ok boo
 			return row, err == nil, err
 		}
 	}
-	loaded, changed, ok, err := r.x.load(ctx, c, r.loader, r.order)
+	loaded, changed, ok, err := r.x.load(ctx, c, r.x.loader, r.order)
 	if !ok {
-		r.skipped.Add(keys.Slot(c.Key))
 		return nil, false, err
 	}
 	row, _, err = r.appendIndexed(r.startRow(c), c, changed, r.sortable)
@@ -203,17 +217,11 @@ func (r *Rows) Count() int { return r.count }
 // Fingerprint returns the fingerprint of the document that Next has returned last.
 func (r *Rows) Fingerprint() uint64 { return r.fingerprint }
 
-// TakeSkipped returns the slots in which Next has skipped a document since the last call.
-func (r *Rows) TakeSkipped() (slots index.SlotSet) {
-	slots, r.skipped = r.skipped, slots
-	return slots
-}
-
 // Barrier returns the log offset on which the rows returned so far depend.
 func (r *Rows) Barrier() engine.Offset { return r.x.barrier }
 
 // Warnings returns the warnings of the query.
-func (r *Rows) Warnings() []string { return r.warnings }
+func (r *Rows) Warnings() []string { return r.x.warnings() }
 
 // Close releases the segments. It is idempotent.
 func (r *Rows) Close() error {

@@ -2,12 +2,12 @@ package search
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/engine/search/expr"
-	"github.com/cairndb/cairn/engine/search/index"
 	"github.com/cairndb/cairn/engine/search/plan"
 	"github.com/cairndb/cairn/engine/search/source"
 )
@@ -18,24 +18,21 @@ const preloadHits = 64
 // Search returns the shard's best Offset+Limit hits, or all k for KNN. Gather turns the results of
 // one or more shards into the answer.
 func (s *Shard) Search(ctx context.Context, t *engine.Txn, r *Request) (*Result, error) {
-	x := &searchRun{run: s.newRun(ctx, t, &r.Query), r: r}
-	defer x.close()
 	if r.Offset < 0 || r.Limit < 0 {
 		return nil, fmt.Errorf("LIMIT %d %d is negative", r.Offset, r.Limit)
 	}
-	if limit := x.limits.MaxResults; limit > 0 && r.wanted() > limit {
+	if limit := s.limits().MaxResults; limit > 0 && r.wanted() > limit {
 		return nil, fmt.Errorf("LIMIT exceeds maximum of %d; see search-max-search-results", limit)
 	}
-	search := x.search
-	if len(r.Winners) > 0 {
-		search = x.loadWinners
+	x := &searchRun{run: s.newRun(ctx, t, &r.Query), r: r}
+	defer x.close()
+	res, err := x.search(ctx)
+	if errors.Is(err, ErrSnapshot) {
+		x.closeView()
+		x.r, x.retried = r, true
+		res, err = x.search(ctx)
 	}
-	res, err := search(ctx)
-	if err != nil {
-		return nil, MapTimeout(err)
-	}
-	res.Reach, res.K = x.barrier, x.k()
-	return res, nil
+	return res, MapTimeout(err)
 }
 
 // searchRun is the state of one call of Search.
@@ -43,20 +40,57 @@ type searchRun struct {
 	*run
 	r       *Request
 	order   plan.Order
-	loader  *source.Loader // nil for NOCONTENT
 	markups []markupColumn
-	bytes   int64 // of the current hits
+	winners map[string]bool // see Request.Winners
+	bytes   int64           // of the current hits
 }
 
-func (x *searchRun) prepareLoading() (err error) {
+// prepare is the argument of openView.
+func (x *searchRun) prepare() (fields int, err error) {
+	for _, r := range []*Request{x.r.Companion, x.r} {
+		if r == nil {
+			continue
+		}
+		if err = x.parse(&r.Query); err != nil {
+			return 0, err
+		}
+		fields = max(fields, x.parsed.FieldsUsed())
+		if i, ok := x.schema.FieldOrPath(r.SortBy); ok {
+			fields = max(fields, i+1)
+		}
+	}
+	if x.r.Companion != nil {
+		x.parsed = nil // the view must not depend on one of the queries
+	}
 	if x.r.Load != nil {
 		x.loader, err = source.NewLoader(x.schema, *x.r.Load)
-		x.markups = markupColumns(x.schema, x.r)
 	}
-	return err
+	return fields, err
 }
 
-func (x *searchRun) search(ctx context.Context) (*Result, error) {
+func (x *searchRun) search(ctx context.Context) (res *Result, err error) {
+	if err = x.openView(ctx, x.prepare); err != nil {
+		return nil, err
+	}
+	companion := x.r.Companion
+	if res, err = x.answer(ctx); err == nil && companion != nil {
+		x.r, x.parsed = companion, nil
+		res.Companion, err = x.answer(ctx)
+	}
+	if err != nil {
+		return nil, err
+	}
+	res.Reach = x.barrier
+	return res, nil
+}
+
+// answer runs x.r on the view.
+func (x *searchRun) answer(ctx context.Context) (*Result, error) {
+	if x.parsed == nil {
+		if err := x.parse(&x.r.Query); err != nil {
+			return nil, err
+		}
+	}
 	if err := x.match(ctx, x.r.Profile); err != nil {
 		return nil, err
 	}
@@ -72,10 +106,16 @@ func (x *searchRun) collect(ctx context.Context) (res *Result, err error) {
 	if x.order.Scores = r.WithScores; r.OmitSkipped && x.k() < 0 {
 		x.order.Unnamed = max(min(r.Skip, r.Offset), 0)
 	}
-	if err = x.prepareLoading(); err != nil {
-		return nil, err
+	if x.bytes = 0; x.loader != nil {
+		x.markups = markupColumns(x.schema, r)
 	}
-	res = &Result{Warnings: x.warnings()}
+	if len(r.Winners) > 0 {
+		x.winners = make(map[string]bool, len(r.Winners))
+		for _, h := range r.Winners {
+			x.winners[string(h.Key)] = true
+		}
+	}
+	res = &Result{K: x.k(), Complete: true}
 	if res.Hits, err = x.hits(ctx); err != nil {
 		return nil, err
 	}
@@ -93,7 +133,7 @@ func (x *searchRun) collect(ctx context.Context) (res *Result, err error) {
 			res.MaxScore = max(res.MaxScore, res.Hits[i].Score) // changed keys may score higher
 		}
 	}
-	res.Total = x.matches.Total()
+	res.Total, res.Warnings = x.matches.Total(), x.warnings()
 	if r.Profile {
 		x.profile.Segments, x.profile.Scored, x.profile.Root = len(x.parts), x.matches.Scored(), x.matches.Profile()
 		res.Profile = []Profile{x.profile}
@@ -160,10 +200,10 @@ func (x *searchRun) loadCandidates(ctx context.Context, candidates []plan.Candid
 		h := earlier[string(c.Key)]
 		switch {
 		case h.Loaded:
-		case x.loader == nil || len(hits) < skip || len(hits) >= end:
+		case x.loader == nil || len(hits) < skip || len(hits) >= end || x.winners != nil && !x.winners[string(c.Key)]:
 			h = x.hit(c)
 		default:
-			if i >= preloaded {
+			if i >= preloaded && x.winners == nil {
 				preloaded = min(len(candidates), i+min(preloadHits, end-len(hits)))
 				x.preload(candidates[i:preloaded])
 			}
@@ -223,6 +263,9 @@ func (res *Result) Bytes() (n int) {
 	for i := range res.Hits {
 		n += res.Hits[i].bytes()
 	}
+	if res.Companion != nil {
+		n += res.Companion.Bytes()
+	}
 	return n
 }
 
@@ -236,43 +279,4 @@ func (x *searchRun) account(h *Hit) error {
 	bytes := int64(h.bytes())
 	x.bytes += bytes
 	return x.memory.Charge(bytes)
-}
-
-// loadWinners loads the hits in Request.Winners. It needs only the definition of the index, so it
-// does not wait for the index to catch up.
-func (x *searchRun) loadWinners(ctx context.Context) (*Result, error) {
-	e, s, ok := x.shard.indexes.Resolve(x.q.DB, x.q.Index)
-	if !ok {
-		return nil, index.ErrNoIndex
-	}
-	if err := x.define(&e, s); err != nil {
-		return nil, err
-	}
-	if err := x.parse(&e); err != nil {
-		return nil, err
-	}
-	if err := x.prepareLoading(); err != nil {
-		return nil, err
-	}
-	res := new(Result)
-	for _, h := range x.r.Winners {
-		if err := ctx.Err(); err != nil {
-			return nil, err
-		}
-		if !x.inRequestedSlots(h.Key) {
-			continue
-		}
-		doc, err := x.read(h.Key, x.loader)
-		if err != nil {
-			return nil, err
-		}
-		if doc.has(h.Fingerprint) {
-			x.fill(&h, doc.row)
-			if err = x.account(&h); err != nil {
-				return nil, err
-			}
-			res.Hits = append(res.Hits, h)
-		}
-	}
-	return res, nil
 }

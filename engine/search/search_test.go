@@ -49,11 +49,11 @@ func (f *fixture) searchWithChange(r *Request, change func()) string {
 func (f *fixture) resultWithChange(r *Request, change func()) *Result {
 	x := &searchRun{run: f.shard.newRun(f.t.Context(), nil, &r.Query), r: r}
 	defer x.close()
+	must(f.t, x.openView(f.t.Context(), x.prepare))
 	must(f.t, x.match(f.t.Context(), false))
 	change()
 	res, err := x.collect(f.t.Context())
 	must(f.t, err)
-	res.K = x.k()
 	return Merge(r, []*Result{res})
 }
 
@@ -64,7 +64,7 @@ func TestKeysChangeBeforeLoading(t *testing.T) {
 		f.write("HSET", "k"+strconv.Itoa(i), "n", strconv.Itoa(i))
 	}
 	r := request("@n:[0 20]")
-	r.SortBy, r.Limit = "n", 3
+	r.SortBy, r.Limit = "n", 6
 	got := f.searchWithChange(r, func() {
 		f.write("DEL", "k0")
 		f.write("HSET", "k1", "n", "21")
@@ -73,7 +73,7 @@ func TestKeysChangeBeforeLoading(t *testing.T) {
 		f.write("HSET", "k4", "n", "invalid")
 		f.write("HSET", "k5", "other", "x")
 	})
-	if want := "6 k5,n=5,other=x k3,n=5.5 k6,n=6"; got != want {
+	if want := "10 k0,n=0 k1,n=1 k2,n=2 k3,n=3 k4,n=4 k5,n=5"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
@@ -86,9 +86,8 @@ func TestVectorsChangeBeforeLoading(t *testing.T) {
 	t.Parallel()
 	f := declare(t, "SCHEMA v VECTOR FLAT 6 TYPE FLOAT32 DIM 1 DISTANCE_METRIC L2")
 	for text, want := range map[string]string{
-		"*=>[KNN 3 @v $v AS d]":                             "3 k2,d=4 k1,d=6.25 k3,d=9",
-		"@v:[VECTOR_RANGE 5 $v]=>{$YIELD_DISTANCE_AS: d}":   "1 k2,d=4",
-		"@v:[VECTOR_RANGE 6.5 $v]=>{$YIELD_DISTANCE_AS: d}": "2 k2,d=4 k1,d=6.25",
+		"*=>[KNN 3 @v $v AS d]":                           "3 k0,d=0 k1,d=1 k2,d=4",
+		"@v:[VECTOR_RANGE 5 $v]=>{$YIELD_DISTANCE_AS: d}": "3 k0,d=0 k1,d=1 k2,d=4",
 	} {
 		for i := range 6 {
 			f.write("HSET", "k"+strconv.Itoa(i), "v", blob(float32(i)))
@@ -180,7 +179,7 @@ func TestGatherLoadsOnlyWinners(t *testing.T) {
 		shardRequests, loads int
 	}{
 		{"absent", "300 k200,n=200 k201,n=201", 2, 2},
-		{"k200", "299 k201,n=201 k202,n=202", 3, 300},
+		{"k200", "299 k201,n=201 k202,n=202", 3, 1 + 2 + 2*64},
 	} {
 		loads := 0
 		f.shardRequests = 0
@@ -229,7 +228,7 @@ func TestSingleShardOmitsEarlierPages(t *testing.T) {
 	}
 
 	r.Offset, r.Skip, r.OmitSkipped = 205, 205, true
-	if got, want := f.searchWithChange(r, func() { f.write("DEL", "k170") }), "299 k200,n=20 k230,n=20"; got != want {
+	if got, want := f.searchWithChange(r, func() { f.write("DEL", "k170") }), "300 k170,n=20 k200,n=20"; got != want {
 		t.Errorf("after a deletion: got %q, want %q", got, want)
 	}
 }

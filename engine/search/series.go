@@ -49,6 +49,8 @@ type SeriesOptions struct {
 	Separate bool
 	// Page selects the part of the result that SeriesPage returns.
 	Page SeriesPage
+	// Pause is Query.Pause.
+	Pause func(wait func() error) error
 }
 
 // Series returns this shard's part of a label query for MergeSeries, and the log offset on which it
@@ -62,7 +64,7 @@ func (s *Shard) Series(ctx context.Context, t *engine.Txn, r *SeriesRequest, o S
 
 // SeriesPage is like Series, but returns this shard's part of o.Page for MergeSeriesPage.
 func (s *Shard) SeriesPage(ctx context.Context, t *engine.Txn, r *SeriesRequest, o SeriesOptions) (SeriesPart, engine.Offset, error) {
-	x := &seriesRun{run: s.newRun(ctx, t, &Query{DB: o.DB, Index: LabelIndex, Slots: o.Slots}), r: r, o: o, groups: groups{}}
+	x := &seriesRun{run: s.newRun(ctx, t, &Query{DB: o.DB, Index: LabelIndex, Slots: o.Slots, Pause: o.Pause}), r: r, o: o, groups: groups{}}
 	defer x.close()
 	if limit := x.limits.MaxBytes; limit > 0 {
 		x.o.Page.Bytes = min(o.Page.Bytes, limit/pageShare)
@@ -166,11 +168,11 @@ func selection(filters []series.Filter) *query.Query {
 }
 
 func (x *seriesRun) lookUp(ctx context.Context) (err error) {
-	if err = x.openView(ctx); err != nil {
-		return err
-	}
-	if x.view.Indexing {
+	err = x.openView(ctx, func() (int, error) { return index.AllFields, nil })
+	if errors.Is(err, errBuilding) || errors.Is(err, index.ErrBehind) {
 		return ErrLabelsIndexing
+	} else if err != nil {
+		return err
 	}
 	x.parsed = selection(x.r.Filters)
 	if x.matches, err = plan.Run(ctx, x.config()); err != nil {

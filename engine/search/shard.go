@@ -13,16 +13,14 @@ import (
 	"github.com/cairndb/cairn/engine/search/plan"
 	"github.com/cairndb/cairn/engine/search/query"
 	"github.com/cairndb/cairn/engine/search/schema"
+	"github.com/cairndb/cairn/engine/search/source"
 )
-
-// backfillWarning accompanies results while existing keys are still being indexed.
-const backfillWarning = "The index is still being built; results may be incomplete"
 
 // Shard answers queries from one store. It is safe for concurrent use.
 //
 // Its methods take a transaction t that either is nil or holds the world lock. If t is nil, they
-// wait until the index reflects all earlier writes, and lock one slot at a time. Otherwise they
-// never wait, and see the writes of t.
+// wait until the index is built and reflects all earlier writes, and read a snapshot (snapshot.go).
+// Otherwise they never wait, and see the writes of t.
 type Shard struct {
 	store     *engine.Store
 	indexes   *index.Manager
@@ -30,6 +28,7 @@ type Shard struct {
 	cache     *plan.Cache
 	txns      sync.Pool
 	running   atomic.Int64  // see plan.Account
+	preserved atomic.Int64  // like running, for snapshots
 	largeTurn chan struct{} // see large.go
 }
 
@@ -58,40 +57,51 @@ func (s *Shard) Count(ctx context.Context, t *engine.Txn, q *Query) (int64, engi
 func (s *Shard) TagValues(ctx context.Context, t *engine.Txn, q *Query, field string) ([]string, engine.Offset, error) {
 	x := s.newRun(ctx, t, q)
 	defer x.close()
-	if err := x.openView(ctx); err != nil {
+	var i int
+	err := x.openView(ctx, func() (fields int, err error) {
+		var ok bool
+		switch i, ok = x.schema.FieldOrPath(field); {
+		case !ok:
+			return 0, errors.New("No such field") //nolint:staticcheck // Redis's text
+		case x.schema.Fields[i].Type != schema.Tag:
+			return 0, errors.New("Not a tag field") //nolint:staticcheck // Redis's text
+		}
+		return i + 1, nil
+	})
+	if err != nil {
 		return nil, 0, MapTimeout(err)
 	}
-	i, ok := x.schema.FieldOrPath(field)
-	switch {
-	case !ok:
-		return nil, 0, errors.New("No such field") //nolint:staticcheck // Redis's text
-	case x.schema.Fields[i].Type != schema.Tag:
-		return nil, 0, errors.New("Not a tag field") //nolint:staticcheck // Redis's text
-	}
+	x.closeSnapshot()
 	tags, err := plan.Terms(ctx, x.config(), i)
 	return tags, x.barrier, MapTimeout(err)
 }
 
 // run is the state of one query on a shard.
 type run struct {
-	ctx      context.Context // of the current call, for the callbacks of package plan
-	shard    *Shard
-	q        *Query
-	limits   Limits
-	memory   plan.Account
-	txn      *engine.Txn
-	ownTxn   bool // txn is from the pool, and locks each slot that it reads
-	hasTurn  bool // see large.go
-	usesText bool // openView parses the text of the query
-	barrier  engine.Offset
+	ctx        context.Context // of the current call, for the callbacks of package plan
+	shard      *Shard
+	q          *Query
+	limits     Limits
+	memory     plan.Account
+	txn        *engine.Txn
+	ownTxn     bool // txn is from the pool, and locks each slot that it reads
+	hasTurn    bool // see large.go
+	retried    bool // an earlier attempt has lost its snapshot
+	streams    bool // the query cannot be repeated once it has returned rows
+	partial    bool // the query has disregarded an omitted key
+	usesShapes bool // the query has a GEOSHAPE condition
+	barrier    engine.Offset
 
-	view    *index.View
-	schema  *schema.Schema
-	parts   parts
-	parsed  *query.Query
-	scorer  plan.Scorer
-	matches *plan.Matches
-	decoded [1][]float32 // reused by storedVectors
+	snapshot *snapshot // nil in a transaction, and once the query reads no more keys
+	entry    index.Entry
+	loader   *source.Loader // nil if the query returns no fields
+	view     *index.View
+	schema   *schema.Schema
+	parts    parts
+	parsed   *query.Query
+	scorer   plan.Scorer
+	matches  *plan.Matches
+	decoded  [1][]float32 // reused by storedVectors
 
 	profile Profile
 	lapEnd  time.Time
@@ -109,15 +119,11 @@ func (s *Shard) newRun(ctx context.Context, t *engine.Txn, q *Query) *run {
 
 // close releases the query's resources. It is idempotent.
 func (x *run) close() {
-	x.endTurn()
-	x.memory.Release()
-	if x.view != nil {
-		x.view.Release()
-	}
+	x.closeView()
 	if x.ownTxn {
 		x.shard.txns.Put(x.txn)
 	}
-	x.view, x.txn, x.ownTxn = nil, nil, false
+	x.txn, x.ownTxn = nil, false
 }
 
 // lap adds the time since its last call to a phase of the profile.
@@ -136,34 +142,39 @@ func MapTimeout(err error) error {
 	return err
 }
 
-// define checks the version of the index's definition, and records its schema.
-func (x *run) define(e *index.Entry, s *schema.Schema) error {
-	if x.q.Version != (index.Version{}) && x.q.Version != e.Version {
+// define records the definition of the index, if it has the version that the query expects.
+func (x *run) define() error {
+	var ok bool
+	switch x.entry, x.schema, ok = x.shard.indexes.Resolve(x.q.DB, x.q.Index); {
+	case !ok:
+		return index.ErrNoIndex
+	case x.q.Version != (index.Version{}) && x.q.Version != x.entry.Version:
 		return ErrVersion
 	}
-	x.schema = s
 	return nil
 }
 
-func (x *run) parse(e *index.Entry) (err error) {
-	o := x.q.Options
+// parse sets x.parsed and x.scorer.
+func (x *run) parse(q *Query) (err error) {
+	o := q.Options
 	if o.Synonyms == nil {
-		o.Synonyms = e.Synonyms
+		o.Synonyms = x.entry.Synonyms
 	}
-	if x.parsed, err = query.Parse(x.schema, x.q.Text, o); err != nil {
+	if x.parsed, err = query.Parse(x.schema, q.Text, o); err != nil {
 		return err
 	}
 	if k, limit := x.parsed.KNN, x.limits.MaxResults; k != nil && limit > 0 && k.K > limit {
 		return fmt.Errorf("KNN k exceeds maximum of %d; see search-max-search-results", limit)
 	}
-	x.scorer, err = plan.ParseScorer(x.q.Scorer)
+	x.usesShapes = x.usesShapes || hasShapeCondition(x.parsed)
+	x.scorer, err = plan.ParseScorer(q.Scorer)
 	return err
 }
 
 func (x *run) config() plan.Config {
 	c := plan.Config{
 		Schema: x.schema, Query: x.parsed, Parts: x.parts, InKeys: x.q.InKeys, Scorer: x.scorer,
-		Vectors: x.storedVectors, Warm: x.warmVectors, Memory: &x.memory,
+		Vectors: x.storedVectors, Warm: x.warmVectors, SortValue: x.sortValue, Memory: &x.memory,
 	}
 	if x.scorer == plan.Hamming {
 		c.Payload, c.StoredPayload = x.q.Payload, x.storedPayload
@@ -174,13 +185,8 @@ func (x *run) config() plan.Config {
 	return c
 }
 
-// match waits for the index and finds the matches.
+// match finds the matches of x.parsed in the view.
 func (x *run) match(ctx context.Context, profile bool) (err error) {
-	x.usesText = true
-	if err = x.openView(ctx); err != nil {
-		return err
-	}
-	x.lap(&x.profile.Waiting)
 	c := x.config()
 	c.Profile = profile
 	x.matches, err = plan.Run(ctx, c)
@@ -194,11 +200,4 @@ func (x *run) k() int {
 		return -1
 	}
 	return x.parsed.KNN.K
-}
-
-func (x *run) warnings() []string {
-	if x.view.Indexing {
-		return []string{backfillWarning}
-	}
-	return nil
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/RoaringBitmap/roaring/v2"
 
 	"github.com/cairndb/cairn/engine"
+	"github.com/cairndb/cairn/engine/search/index"
 	"github.com/cairndb/cairn/engine/search/query"
 	"github.com/cairndb/cairn/engine/search/schema"
 	"github.com/cairndb/cairn/engine/search/segment"
@@ -79,10 +80,11 @@ func (s *Shard) Spelling(ctx context.Context, t *engine.Txn, q *Query, distance 
 }
 
 func (x *run) spelling(ctx context.Context, distance int) (*Spelling, error) {
-	if err := x.openView(ctx); err != nil {
+	if err := x.openView(ctx, func() (int, error) { return index.AllFields, nil }); err != nil {
 		return nil, err
 	}
-	if err := x.parse(&x.view.Entry); err != nil {
+	x.closeSnapshot()
+	if err := x.parse(x.q); err != nil {
 		return nil, err
 	}
 	words := x.queryWords()

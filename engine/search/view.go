@@ -1,6 +1,7 @@
 package search
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"github.com/RoaringBitmap/roaring/v2"
 
 	"github.com/cairndb/cairn/engine/keys"
+	"github.com/cairndb/cairn/engine/search/index"
 	"github.com/cairndb/cairn/engine/search/plan"
 	"github.com/cairndb/cairn/engine/search/schema"
 	"github.com/cairndb/cairn/engine/search/segment"
@@ -19,46 +21,123 @@ import (
 // parts are the segments that a query runs on.
 type parts []segment.Part
 
+// errBuilding is the timeout of a query that has waited for the index to be built.
+var errBuilding = fmt.Errorf("%w: the index is still being built; wait until FT.INFO reports indexing 0, or raise TIMEOUT", ErrTimeout)
+
+// maxSnapshots limits the attempts of a query whose snapshot is lost.
+const maxSnapshots = 4
+
 // openView sets x.parts to the current state of the requested slots: it masks expired keys, and
-// replaces the documents that are out of date in the index.
-func (x *run) openView(ctx context.Context) error {
+// replaces the documents that differ in the index. It calls prepare once x.schema is set, which may
+// set x.parsed and x.loader, and returns the argument of index.Manager.ViewFields.
+func (x *run) openView(ctx context.Context, prepare func() (fields int, err error)) error {
 	const retry = 50 * time.Millisecond
-	for {
-		if err := x.tryOpenView(ctx); !errors.Is(err, errExpiredFields) {
-			return err
-		}
-		x.view.Release()
-		x.memory.Release()
-		x.endTurn()
-		if err := wake.Sleep(ctx, retry); err != nil {
+	for snapshots := 1; ; x.closeView() {
+		switch err := x.tryOpenView(ctx, prepare); {
+		case errors.Is(err, errRedefined):
+		case errors.Is(err, ErrSnapshot) && snapshots < maxSnapshots:
+			snapshots, x.retried = snapshots+1, true
+		case errors.Is(err, errExpiredFields):
+			x.closeView()
+			if err := wake.Sleep(ctx, retry); err != nil {
+				return err
+			}
+		default:
+			x.lap(&x.profile.Waiting)
 			return err
 		}
 	}
 }
 
-// errExpiredFields means that a query must wait until more expired fields have been deleted.
-var errExpiredFields = errors.New("too many keys have expired fields")
-
-func (x *run) tryOpenView(ctx context.Context) (err error) {
-	var stale [][]byte
-	if x.ownTxn {
-		x.view, err = x.shard.indexes.View(ctx, x.q.DB, x.q.Index)
-	} else {
-		x.view, stale, err = x.shard.indexes.ViewLocked(x.txn, x.q.DB, x.q.Index)
+// closeView releases everything that openView and the query have acquired. It is idempotent.
+func (x *run) closeView() {
+	x.closeSnapshot()
+	x.endTurn()
+	x.memory.Release()
+	if x.view != nil {
+		x.view.Release()
 	}
+	x.view, x.partial = nil, false
+}
+
+var (
+	// errExpiredFields means that a query must wait until more expired fields have been deleted.
+	errExpiredFields = errors.New("too many keys have expired fields")
+	errRedefined     = errors.New("the definition has changed")
+)
+
+func (x *run) tryOpenView(ctx context.Context, prepare func() (fields int, err error)) error {
+	if err := x.define(); err != nil {
+		return err
+	}
+	x.lap(&x.profile.Waiting)
+	fields, err := prepare()
 	if err != nil {
 		return err
 	}
-	if err = x.define(&x.view.Entry, x.view.Schema); err != nil {
+	x.lap(&x.profile.Parsing)
+	stale, err := x.acquireView(ctx, fields)
+	switch {
+	case err != nil:
+		return err
+	case x.view.Schema != x.schema || x.view.Entry.Version != x.entry.Version:
+		return errRedefined
+	}
+	if err = x.correctView(ctx, stale); err != nil {
 		return err
 	}
-	if x.usesText {
-		x.lap(&x.profile.Waiting)
-		if err = x.parse(&x.view.Entry); err != nil {
+	if len(x.q.Exclude) > 0 {
+		if x.parts, err = x.parts.without(ctx, x.q.Exclude); err != nil {
 			return err
 		}
-		x.lap(&x.profile.Parsing)
 	}
+	if x.q.OnView != nil {
+		return x.q.OnView(x.parts.keysIn)
+	}
+	return nil
+}
+
+// acquireView sets x.view, and returns the keys whose documents may differ from the state that the
+// query reads.
+func (x *run) acquireView(ctx context.Context, fields int) (stale [][]byte, err error) {
+	indexes := x.shard.indexes
+	if !x.ownTxn {
+		x.view, stale, err = indexes.ViewLocked(x.txn, x.q.DB, x.q.Index, fields)
+		return stale, err
+	}
+	if err = x.awaitBuilt(ctx, fields); err != nil {
+		return nil, err
+	}
+	if x.schema.On != schema.OnSeries { // a label query checks each series as it reads it
+		x.openSnapshot()
+	}
+	if x.view, err = indexes.ViewFields(ctx, x.q.DB, x.q.Index, fields); err != nil {
+		return nil, err
+	}
+	stale, err = x.snapshot.changed()
+	x.snapshot.enter(matching)
+	return stale, err
+}
+
+func (x *run) awaitBuilt(ctx context.Context, fields int) (err error) {
+	indexes := x.shard.indexes
+	if indexes.Built(x.q.DB, x.q.Index, fields) {
+		return nil
+	}
+	wait := func() error { return indexes.AwaitBuilt(ctx, x.q.DB, x.q.Index, fields) }
+	if x.q.Pause != nil {
+		err = x.q.Pause(wait)
+	} else {
+		err = wait()
+	}
+	if errors.Is(err, context.DeadlineExceeded) {
+		return errBuilding
+	}
+	return err
+}
+
+// correctView sets x.parts to the view, with the stale and the expired keys corrected.
+func (x *run) correctView(ctx context.Context, stale [][]byte) (err error) {
 	x.barrier, x.parts = x.view.Barrier, x.view.Parts
 	if x.q.Slots != nil {
 		if x.parts, err = x.view.Masked(x.q.Slots); err != nil {
@@ -66,9 +145,11 @@ func (x *run) tryOpenView(ctx context.Context) (err error) {
 		}
 	}
 	expired, withExpiredFields := x.view.Expired()
-	if len(stale)+len(expired)+len(withExpiredFields) == 0 {
-		return nil
+	handled := slices.Concat(stale, expired, withExpiredFields)
+	if err = x.checkOmitted(handled); err != nil || len(handled) == 0 {
+		return err
 	}
+	expired = index.Exclude(slices.Clone(expired), stale) // they may have expired only in a later state
 	stale = slices.Concat(stale, withExpiredFields)
 	if !x.ownTxn {
 		// Expiry follows the transaction's clock, which does not advance.
@@ -96,6 +177,28 @@ func (ps parts) has(name []byte, state *stored) (bool, error) {
 		}
 	}
 	return false, nil
+}
+
+// keysIn is a KeyLister.
+func (ps parts) keysIn(slots *index.SlotSet, limit int) (names [][]byte, ok bool, err error) {
+	for _, p := range ps {
+		docs, err := p.Reader.InSlots(slots.Has)
+		if err != nil {
+			return nil, false, err
+		}
+		if docs = roaring.And(docs, p.Live); len(names)+int(docs.GetCardinality()) > limit {
+			return nil, false, nil
+		}
+		columns := p.Reader.Columns()
+		for it := docs.Iterator(); it.HasNext(); {
+			key, err := columns.Key(it.Next())
+			if err != nil {
+				return nil, false, err
+			}
+			names = append(names, bytes.Clone(key))
+		}
+	}
+	return names, true, nil
 }
 
 // without returns a copy of ps in which the keys are dead.
@@ -126,8 +229,8 @@ func (ps parts) without(ctx context.Context, names [][]byte) (parts, error) {
 // 1/unfilteredShare of the query's memory. At 1/temporaryShare, the query waits if it can.
 const unfilteredShare, temporaryShare = 4, 2
 
-// indexCurrent indexes the current state of keys into a temporary segment. It skips the keys whose
-// documents are up to date, and returns the names of the others.
+// indexCurrent indexes the keys as the query reads them into a temporary segment. It skips those
+// whose documents are up to date, and returns the names of the others.
 func (x *run) indexCurrent(ctx context.Context, names [][]byte) (current segment.Part, changed [][]byte, err error) {
 	mem, live := segment.NewMemory(x.schema), roaring.New()
 	exceeds := func(share int64) bool { return x.limits.MaxBytes > 0 && int64(mem.Bytes()) > x.limits.MaxBytes/share }
@@ -175,10 +278,13 @@ func (x *run) currentDocument(ctx context.Context, name []byte) (d *schema.Docum
 	if err == nil {
 		same, err = x.parts.has(name, &doc)
 	}
-	if err == nil && !same {
-		d, err = x.analyze(name, doc)
+	if err != nil || same && !(x.usesShapes && x.schema.MayExceedShapeLimit(doc.raw)) {
+		return nil, same, err
 	}
-	return d, same, err
+	if d, err = x.analyze(name, doc); d != nil && errors.Is(d.Failure, schema.ErrShapeLimit) {
+		err = x.omitKey(name, d.Failure)
+	}
+	return d, false, err
 }
 
 // inRequestedSlots reports whether the key is in the requested slots.

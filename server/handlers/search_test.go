@@ -28,7 +28,7 @@ func TestSearchInRESP3(t *testing.T) {
 			`*[+Final TFIDF : words TFIDF 1.00 * document score 1.00 / norm 1 / slop 1 ` +
 			`*[+(TFIDF 1.00 = Weight 1.00 * TF 1 * IDF 1.00)]]] +values *[]]` + after},
 		{"FT.MGET i k absent", `*[*[$"n" $"7" $"t" $"x"] _null]`},
-		{"FT.CONFIG GET MINPREFIX", `%[+MINPREFIX $"2"]`},
+		{"FT.CONFIG GET MINPREFIX", `%[+MINPREFIX $"1"]`},
 	} {
 		h.Expect(c[1], words(t, c[0])...)
 	}

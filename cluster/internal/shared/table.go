@@ -240,14 +240,14 @@ func (s *Table) SaveMarks() error { return wrapSaveErr(s.store.FlushMarks()) }
 // SyncMarks returns when all queued marks are durable.
 func (s *Table) SyncMarks() error { return wrapSaveErr(s.store.SyncMarks()) }
 
-// AdoptMarks replaces a replica's marks and queues the changes. The caller must hold the lock. The
-// view stays the same, because a replica does not route by its marks.
+// AdoptMarks replaces a replica's marks and queues the changes. The caller must hold the lock.
 func (s *Table) AdoptMarks(m *topology.MarkSet) error {
 	lines, err := s.table.AdoptMarks(m)
 	for _, line := range lines {
 		s.store.AddMark(line)
 		s.unsaved = true
 	}
+	s.views.Store(s.table.WithMarks(s.View()))
 	return err
 }
 

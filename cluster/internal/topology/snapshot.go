@@ -37,6 +37,7 @@ func (t *Table) WithMarks(was *View) *View {
 
 func (v *View) mark(t *Table) {
 	v.migrating, v.importing, v.pendingDrop = v.resolve(t.marked(false)), v.resolve(t.marked(true)), nil
+	v.primaryMayMigrate = t.isReplica(t.self) && (len(t.migrating) > 0 || t.grantsEpoch() < t.marksEpoch)
 	if left := t.PendingDrop(); left.Len() > 0 {
 		v.pendingDrop = left
 	}

@@ -131,6 +131,8 @@ type View struct {
 	migrating   map[uint16]*Node
 	importing   map[uint16]*Node
 	pendingDrop *slotmap.Set // nil if empty
+	// primaryMayMigrate is the result of PrimaryMayMigrate.
+	primaryMayMigrate bool
 	// suspended and expected are the holds on slots whose ownership is being decided. See
 	// Publisher.
 	suspended, expected []*Hold
@@ -197,6 +199,10 @@ func (v *View) Owner(slot uint16) *Node {
 // Migrating returns the target of a slot that this node owns and SETSLOT has marked MIGRATING, or
 // nil.
 func (v *View) Migrating(slot uint16) *Node { return v.migrating[slot] }
+
+// PrimaryMayMigrate reports whether this node is a replica that may lack keys of its shard's slots:
+// its primary has a MIGRATING slot, or has had one whose new owner this node may not know yet.
+func (v *View) PrimaryMayMigrate() bool { return v.primaryMayMigrate }
 
 // MigratingSlots returns the slots for which Migrating is not nil.
 func (v *View) MigratingSlots() iter.Seq[uint16] { return maps.Keys(v.migrating) }

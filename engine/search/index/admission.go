@@ -90,7 +90,7 @@ func (m *Manager) Admit(ctx context.Context) error {
 }
 
 // CatchUp waits until no query would have to wait for the writes that precede the call. It waits
-// for a backfill only if queries do.
+// for stale slots, but not for a backfill.
 func (m *Manager) CatchUp(ctx context.Context) error {
 	target := m.store.Published()
 	return m.await(ctx, func() bool {

@@ -121,7 +121,7 @@ func TestQueryFindsCorruption(t *testing.T) {
 				t.Fatalf("got error %v", err)
 			}
 			n.update(func(t *engine.Txn) error {
-				locked, stale, err := n.m.ViewLocked(t, 0, "i")
+				locked, stale, err := n.m.ViewLocked(t, 0, "i", AllFields)
 				if err != nil {
 					return err
 				}

@@ -92,7 +92,7 @@ func (m *Manager) findExpired(ctx context.Context, t *engine.Txn, d *definition,
 		left -= len(key) + 24
 		return left >= 0
 	})
-	found.fields = exclude(found.fields, found.keys)
+	found.fields = Exclude(found.fields, found.keys)
 	return found, left >= 0, cmp.Or(err, maskErr)
 }
 
@@ -206,8 +206,8 @@ func (e *expiredDocs) apply(v *View) bool {
 	return true
 }
 
-// exclude removes the names in others from names.
-func exclude(names, others [][]byte) [][]byte {
+// Exclude removes the names in others from names, in place.
+func Exclude(names, others [][]byte) [][]byte {
 	if len(names) == 0 || len(others) == 0 {
 		return names
 	}

@@ -9,14 +9,14 @@ import (
 
 // An index outlives its definition for a while. If the same definition is created again, it reuses
 // (adopts) the index. This helps because some applications drop and create their index at every
-// start. If the definition has gained fields, the old index answers queries until the new one is
-// complete.
+// start. If the definition has gained fields, the old index answers the queries that do not
+// use them until the new one is complete.
 
 // maxRetired limits the number of dropped indexes that are kept up to date.
 const maxRetired = 32
 
 // reconcile creates and retires indexes to match changed definitions, and closes those that have
-// been retired for long enough. If stale is set, queries wait for new indexes.
+// been retired for long enough. If stale is set, the slots of new indexes are stale.
 func (f *follower) reconcile(changes map[name]*definition, stale bool) {
 	for n, d := range changes {
 		old := f.current[n]
@@ -77,8 +77,8 @@ func (f *follower) recountFailures(ix *index) {
 	f.scheduleVerification(ix)
 }
 
-// requireBackfills makes queries wait for the backfills of a replica. Its primary may already have
-// reported the indexes as built, so they must not be partial here, even after a promotion.
+// requireBackfills marks the backfills of a replica as stale. Its primary may already have built the
+// indexes, so a planned failover must wait for them.
 func (f *follower) requireBackfills() {
 	following := f.store.Following()
 	if following && !f.following { // activate covers later indexes

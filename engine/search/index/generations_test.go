@@ -36,9 +36,10 @@ func (f manualFollower) finishBackfills() {
 	}
 }
 
-func TestOnlyFirstBackfillsArePartial(t *testing.T) {
+func TestNoViewIsPartial(t *testing.T) {
 	t.Parallel()
-	// Each case defines an index, and reports whether another node may have finished building it.
+	// Each case defines an index, and reports whether another node may have finished building it, so
+	// that the generation before FT.ALTER is outdated.
 	cases := map[string]func(manualFollower, Entry) bool{
 		"new": func(f manualFollower, e Entry) bool {
 			f.n.done(f.m.Put(f.n.ctx, e))
@@ -71,10 +72,13 @@ func TestOnlyFirstBackfillsArePartial(t *testing.T) {
 			n := newNode(t, Options{smallDB: 1})
 			n.fill(0, 20, "first")
 			f := n.useManualFollower()
-			for _, definition := range []string{plain, plain + " n NUMERIC"} {
+			for i, definition := range []string{plain, plain + " n NUMERIC"} {
 				built := define(f, n.entry(0, "i", definition))
-				if v := f.viewNow(); built != (v == nil) {
+				if v := f.viewNow(); v != nil {
 					t.Fatalf("%s: during the backfill, the view is %+v", definition, v)
+				}
+				if got, want := f.m.Built(0, "i", 1), i > 0 && !built; got != want {
+					t.Fatalf("%s: a query of the first field can run: got %t, want %t", definition, got, want)
 				}
 				f.finishBackfills()
 				if got, err := documents(f.viewNow().Parts); len(got) != 20 {

@@ -27,14 +27,15 @@ type index struct {
 	parts       []*part // the last one is the growing memory segment, if there is one
 	queue       queue
 	// unverified holds the slots whose documents may differ from their keys. stale is the subset
-	// that queries wait for. The other unverified slots are being backfilled, and queries return
-	// partial results for them.
+	// that queries may already have seen complete, here or on another node. The other unverified
+	// slots are being backfilled, which does not delay a failover or a slot migration.
 	unverified, stale *roaring.Bitmap
-	// previous is the index as it was before FT.ALTER. It serves queries until the backfill is
-	// complete.
+	// previous is the index as it was before FT.ALTER. Until the backfill is complete, it serves
+	// the queries that use none of the new fields.
 	previous *index
 	retired  time.Time // when the definition was dropped or replaced, or zero
 	failures failures
+	omitted  omissions
 	cost     time.Duration // average time to index a queued key
 	// expiry covers the keys of all documents, and expiryNotes counts its extensions. A view clears
 	// it when it has passed, so the follower too must hold Manager.mu to read it.

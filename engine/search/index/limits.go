@@ -9,7 +9,7 @@ import (
 )
 
 // A document is analyzed as a whole, but a key can be larger than the node's memory. A key that
-// exceeds the limits below counts as an indexing failure. Without them it would exhaust the memory
+// exceeds the limits below is omitted (omitted.go). Without them it would exhaust the memory
 // at every start, because indexing resumes with the same key.
 
 const (
@@ -47,6 +47,7 @@ func isTooLarge(err error) bool {
 // exceeded records that the key does not fit into the limits.
 func (d *difference) exceeded(err error, l workerLimits) {
 	if d.large = l.shared; !d.large {
+		d.omitted = true
 		d.failure = fmt.Errorf("%w; total-memory allows %d bytes of values and %d bytes of memory for one document", err, l.values, l.memory)
 	}
 }

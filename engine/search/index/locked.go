@@ -2,6 +2,7 @@ package index
 
 import (
 	"errors"
+	"slices"
 
 	"github.com/RoaringBitmap/roaring/v2"
 
@@ -34,11 +35,11 @@ func (l *lag) add(k engine.Key) {
 	}
 }
 
-// ViewLocked is like View for a transaction that holds the world lock, and therefore cannot wait
+// ViewLocked is like ViewFields for a transaction that holds the world lock, and so cannot wait
 // for the follower. stale lists the keys whose documents may be wrong or missing, including those
 // that the transaction has written. The caller must mask them and evaluate them directly. If there
 // are too many, the error is ErrBehind.
-func (m *Manager) ViewLocked(t *engine.Txn, db int, key string) (_ *View, stale [][]byte, err error) {
+func (m *Manager) ViewLocked(t *engine.Txn, db int, key string, fields int) (_ *View, stale [][]byte, err error) {
 	if !t.HasWorld() {
 		return nil, nil, errors.New("search: a query in a transaction requires the world lock")
 	}
@@ -47,7 +48,7 @@ func (m *Manager) ViewLocked(t *engine.Txn, db int, key string) (_ *View, stale 
 		return nil, nil, ErrNoIndex
 	}
 	l := &lag{d: d, physical: m.store.DB(db), names: map[string]struct{}{}}
-	v, hold := m.capture(t, l)
+	v, hold := m.capture(t, l, fields)
 	defer func() {
 		if err != nil {
 			v.Release()
@@ -75,13 +76,13 @@ func (m *Manager) ViewLocked(t *engine.Txn, db int, key string) (_ *View, stale 
 	for key := range l.names {
 		stale = append(stale, []byte(key))
 	}
-	v.expired = expiredKeys{exclude(v.expired.keys, stale), exclude(v.expired.fields, stale)}
+	v.expired = expiredKeys{Exclude(v.expired.keys, stale), Exclude(v.expired.fields, stale)}
 	return v, stale, nil
 }
 
 // capture returns the current state of the index, and a hold on the part of the log that the index
 // has yet to read. The hold is nil if the index cannot be used.
-func (m *Manager) capture(t *engine.Txn, l *lag) (*View, *wal.Hold) {
+func (m *Manager) capture(t *engine.Txn, l *lag, fields int) (*View, *wal.Hold) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	l.slots, l.backfill = allSlots(), roaring.New()
@@ -89,7 +90,7 @@ func (m *Manager) capture(t *engine.Txn, l *lag) (*View, *wal.Hold) {
 	if ix == nil || ix.physical != l.physical {
 		return m.newView(l.d, nil), nil
 	}
-	altering := m.mayUsePrevious(ix) && ix.previous.physical == l.physical && t.DBCounts(l.physical).Keys > m.o.smallDB
+	altering := m.mayUsePrevious(ix, fields) && ix.previous.physical == l.physical && t.DBCounts(l.physical).Keys > m.o.smallDB
 	if altering {
 		ix = ix.previous
 	}
@@ -98,14 +99,11 @@ func (m *Manager) capture(t *engine.Txn, l *lag) (*View, *wal.Hold) {
 		return m.newView(l.d, nil), nil
 	}
 	l.slots, l.backfill, l.expiry = ix.stale.Clone(), ix.unverified.Clone(), ix.expiry
-	if ix.previous != nil && !m.mayUsePrevious(ix) { // the index was complete before FT.ALTER
-		l.slots = ix.unverified.Clone()
-	}
 	for _, key := range ix.queue.first(maxLockedKeys + 1) {
 		l.names[key] = struct{}{}
 	}
 	v := m.newView(l.d, ix.parts)
-	v.Indexing = altering
+	v.Omitted, v.Indexing = ix.omitted.list(), altering
 	return v, hold
 }
 
@@ -132,13 +130,11 @@ func (m *Manager) readLag(l *lag, from engine.Offset) {
 
 // listSlots replaces the documents of the lagging slots with the names of their keys.
 func (m *Manager) listSlots(t *engine.Txn, l *lag, v *View) error {
-	if !l.backfill.IsEmpty() {
-		if t.DBCounts(l.physical).Keys <= m.o.smallDB {
-			l.slots.Or(l.backfill)
-		} else {
-			v.Indexing = true
-		}
+	if !roaring.AndNot(l.backfill, l.slots).IsEmpty() && t.DBCounts(l.physical).Keys > m.o.smallDB {
+		return ErrBehind
 	}
+	l.slots.Or(l.backfill)
+	v.Omitted = slices.DeleteFunc(v.Omitted, func(o Omission) bool { return l.slots.Contains(uint32(o.Slot)) })
 	hidden, scanned := m.store.Importing(), int64(0)
 	for _, slot := range l.slots.ToArray() {
 		hidden = append(hidden, uint16(slot))

@@ -1,6 +1,7 @@
 package index
 
 import (
+	"errors"
 	"testing"
 
 	"github.com/cairndb/cairn/engine"
@@ -12,12 +13,15 @@ func TestTransactionDuringAlter(t *testing.T) {
 	for label, c := range map[string]struct {
 		smallDB int64
 		missed  bool // another node may have reported the new generation as built
-		// previous is set if the old generation answers. Otherwise all keys are evaluated directly.
-		previous bool
+		fields  int  // that the query uses
+		// previous is set if the old generation answers, and behind if the query fails. Otherwise all
+		// keys are evaluated directly.
+		previous, behind bool
 	}{
-		"large":  {smallDB: 1, previous: true},
-		"small":  {smallDB: 100},
-		"missed": {smallDB: 1, missed: true},
+		"large":     {smallDB: 1, fields: 1, previous: true},
+		"new field": {smallDB: 1, fields: 2, behind: true},
+		"small":     {smallDB: 100, fields: 2},
+		"missed":    {smallDB: 1, fields: 1, missed: true},
 	} {
 		t.Run(label, func(t *testing.T) {
 			n := newNode(t, Options{smallDB: c.smallDB})
@@ -37,7 +41,13 @@ func TestTransactionDuringAlter(t *testing.T) {
 			txn.LockWorld()
 			defer txn.Discard()
 			n.must(setHash(txn, n.key(0, "a:0"), "t", "changed"))
-			v, stale, err := f.m.ViewLocked(txn, 0, "i")
+			v, stale, err := f.m.ViewLocked(txn, 0, "i", c.fields)
+			if c.behind {
+				if !errors.Is(err, ErrBehind) {
+					t.Errorf("got %v, want %v", err, ErrBehind)
+				}
+				return
+			}
 			n.must(err)
 			defer v.Release()
 			indexed, err := documents(v.Parts)
@@ -48,7 +58,7 @@ func TestTransactionDuringAlter(t *testing.T) {
 			} else {
 				n.must(n.compare(txn, v, stale))
 			}
-			if len(indexed) != wantIndexed || len(stale) != wantStale || v.Indexing != (docs > c.smallDB) {
+			if len(indexed) != wantIndexed || len(stale) != wantStale || v.Indexing != c.previous {
 				t.Errorf("got %d documents, %d stale keys and Indexing = %t", len(indexed), len(stale), v.Indexing)
 			}
 		})

@@ -207,7 +207,7 @@ func (f *follower) isEmpty(db uint8) bool {
 // dropSlots removes the documents of some slots. If all is set, it removes every document without
 // checking its slot.
 func (f *follower) dropSlots(ix *index, slots *SlotSet, all bool) error {
-	if len(ix.parts) == 0 && ix.failures.count == 0 {
+	if len(ix.parts) == 0 && ix.failures.count == 0 && ix.omitted.isEmpty() {
 		return nil
 	}
 	readers := f.readers(ix)
@@ -220,6 +220,7 @@ func (f *follower) dropSlots(ix *index, slots *SlotSet, all bool) error {
 	}
 	f.lock()
 	defer f.unlock()
+	ix.omitted.dropSlots(slots)
 	for i, p := range ix.parts {
 		if all {
 			p.live, p.shared = roaring.New(), false
@@ -228,7 +229,7 @@ func (f *follower) dropSlots(ix *index, slots *SlotSet, all bool) error {
 			f.merger.mergeable[ix] = struct{}{}
 		}
 	}
-	if f.pruneLocked(ix); len(ix.parts) == 0 {
+	if f.pruneLocked(ix); len(ix.parts) == 0 && ix.omitted.isEmpty() {
 		ix.failures = failures{}
 	}
 	return nil
@@ -253,7 +254,7 @@ func (f *follower) remap() {
 		f.markStale(ix, allSlots())
 		empty := f.isEmpty(now)
 		f.lock()
-		if ix.physical, ix.failures = now, (failures{}); empty {
+		if ix.physical, ix.failures, ix.omitted = now, (failures{}), (omissions{}); empty {
 			f.clearLocked(ix)
 		}
 		f.unlock()

@@ -7,7 +7,7 @@
 // For each key that an index covers, at least one of these holds:
 //
 //   - the index has exactly one live document with the key's current fingerprint, or none if the
-//     key cannot be indexed;
+//     key is invalid or is recorded as omitted (omitted.go);
 //   - the key is named in the log after the follower's position;
 //   - the key is in the index's queue, or awaits the end of its slot's import; or
 //   - the key's slot is unverified.
@@ -82,8 +82,8 @@ type Options struct {
 	retention time.Duration
 	// flushWork and flushAge replace the constants, so that tests do not depend on their own speed.
 	flushWork, flushAge time.Duration
-	// smallDB is the number of keys up to which queries wait for a backfill, and up to which a
-	// transaction evaluates unverified slots directly.
+	// smallDB is the number of keys up to which a backfill is awaited even if it need not be, and up
+	// to which a transaction evaluates unverified slots directly.
 	smallDB int64
 	// minExpiredBytes replaces the least memory for the expired keys of a view.
 	minExpiredBytes int

@@ -344,7 +344,7 @@ func TestOldGenerationAnswersDuringAlter(t *testing.T) {
 	n.verify()
 	stall()
 	n.define(0, "i", plain+" n NUMERIC")
-	v, err := n.m.View(n.ctx, 0, "i")
+	v, err := n.m.ViewFields(n.ctx, 0, "i", 1)
 	n.must(err)
 	if got, err := documents(v.Parts); !v.Indexing || len(v.Schema.Fields) != 2 || len(got) != 1000 {
 		t.Errorf("got %d documents, indexing %v and error %v", len(got), v.Indexing, err)

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	iofs "io/fs"
+	"maps"
 	"slices"
 	"syscall"
 
@@ -15,8 +16,17 @@ import (
 )
 
 // manifestVersion must be raised with every change to the manifest. Files of an unknown version
-// are deleted, and the indexes rebuilt. Version 1 lacks storedIndex.expiry.
-const manifestVersion = 2
+// are deleted, and the indexes rebuilt. Version 1 lacks storedIndex.expiry. Version 3 has the
+// layout of version 2, and lists the omitted keys for reindexing.
+const manifestVersion = 3
+
+// version returns the lowest version that describes man, so that older nodes can use most files.
+func (man *manifest) version() uint64 {
+	if slices.ContainsFunc(man.indexes, func(s storedIndex) bool { return s.failures.count > 0 }) {
+		return manifestVersion
+	}
+	return 2
+}
 
 // manifest describes the indexes on the disk.
 type manifest struct {
@@ -34,7 +44,7 @@ type storedIndex struct {
 	physical          uint8
 	segments          []uint64
 	unverified, stale *roaring.Bitmap
-	redo              []string // keys that truncated log records have named
+	redo              []string // omitted keys, and those that truncated log records have named
 	failures          failures
 	expiry            expiryRange
 	// successor and args are set for the version of an index that preceded FT.ALTER, which is not
@@ -75,6 +85,10 @@ func (f *follower) newManifest(replaced map[*part]uint64, closed bool, cut *trun
 			}
 			s.redo = append(s.redo, item.name)
 		}
+		s.redo = slices.AppendSeq(s.redo, maps.Keys(ix.omitted.keys))
+		for slot := range ix.omitted.slots {
+			s.unverified.Add(uint32(slot))
+		}
 		if cut != nil && cut.redo[ix] != nil {
 			s.redo = append(s.redo, cut.redo[ix].first(cut.redo[ix].len())...)
 		}
@@ -88,7 +102,7 @@ func (f *follower) newManifest(replaced map[*part]uint64, closed bool, cut *trun
 
 func (man *manifest) encode() []byte {
 	var w encoder
-	for _, n := range []uint64{manifestVersion, man.position, man.maxOffset, man.term.Start, man.nextID} {
+	for _, n := range []uint64{man.version(), man.position, man.maxOffset, man.term.Start, man.nextID} {
 		w.uint(n)
 	}
 	w.string(man.term.ID)
@@ -134,6 +148,9 @@ func decodeManifest(b []byte) (*manifest, error) {
 		}
 		s.unverified, s.stale, s.redo = r.slots(), r.slots(), r.strings()
 		s.failures = failures{r.Uvarint(), r.string(), r.string()}
+		if version < 3 && s.failures.count > 0 { // any of the failures may be an omitted key
+			s.unverified, s.stale, s.failures = allSlots(), allSlots(), failures{}
+		}
 		if s.args = r.strings(); len(s.args) > 0 {
 			copy(s.successor[:], r.string())
 		}

@@ -188,13 +188,14 @@ func (w *simulation) queryInTransaction() {
 			if err != nil || !e.isIndex() {
 				continue
 			}
-			v, stale, viewErr := w.m.ViewLocked(t, e.DB, e.Name)
+			v, stale, viewErr := w.m.ViewLocked(t, e.DB, e.Name, AllFields)
+			if errors.Is(viewErr, ErrBehind) && w.m.Backfilling(e.DB, e.Name) {
+				continue
+			}
 			if viewErr != nil {
 				return viewErr
 			}
-			if !v.Indexing {
-				err = w.compare(t, v, stale)
-			}
+			err = w.compare(t, v, stale)
 			v.Release()
 		}
 		if w.rng.IntN(2) == 0 {

@@ -44,7 +44,7 @@ func TestOutdatedIndexAnswersWhileItIsRebuilt(t *testing.T) {
 	select {
 	case <-rebuilding: // the follower is adding the first document, and holds the manager's mutex
 		next := n.m.indexes[n.m.catalog.resolve(name{0, "x"}).id]
-		if !n.m.mayUsePrevious(next) || next.previous.docs() != keys || !next.previous.stale.IsEmpty() {
+		if !n.m.mayUsePrevious(next, AllFields) || next.previous.docs() != keys || !next.previous.stale.IsEmpty() {
 			t.Error("the outdated index is not available during the rebuild")
 		}
 	case <-n.ctx.Done():

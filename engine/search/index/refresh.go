@@ -104,6 +104,7 @@ type difference struct {
 	doc     uint32
 	new     *schema.Document // the document to add, or nil
 	failure error            // why the key, or a shape in it, cannot be indexed
+	omitted bool             // the key is valid despite the failure; see omitted.go
 	expiry  expiryRange
 	large   bool // the key exceeds a worker's limit, and has not been compared
 }
@@ -177,7 +178,7 @@ func (d *difference) compute(t *engine.Txn, ix *index, readers []segment.Reader,
 	}
 	defer func() {
 		if r := recover(); r != nil { // a panic on a stored key would recur at every start
-			d.new, d.failure = nil, fmt.Errorf("internal error: %v", r)
+			d.new, d.failure, d.omitted = nil, fmt.Errorf("internal error: %v", r), true
 		}
 	}()
 	if d.old != nil && d.hasSameLabels(t, ix, key, fingerprint) {
@@ -190,11 +191,11 @@ func (d *difference) compute(t *engine.Txn, ix *index, readers []segment.Reader,
 		d.exceeded(err, limits)
 		return batchBytes, nil
 	case errors.Is(err, engine.ErrCorrupt):
-		d.failure = err
+		d.failure, d.omitted = err, true
 		return 0, nil
 	case err != nil || !exists:
 		return 0, err
-	case d.old != nil && raw.Fingerprint() == fingerprint:
+	case d.old != nil && raw.Fingerprint() == fingerprint && !ix.schema.MayExceedShapeLimit(raw):
 		d.old = nil
 		return 0, nil
 	}
@@ -207,7 +208,12 @@ func (d *difference) compute(t *engine.Txn, ix *index, readers []segment.Reader,
 		}
 		return 0, nil
 	}
-	d.failure = d.new.Failure
+	d.failure, d.omitted = d.new.Failure, errors.Is(d.new.Failure, schema.ErrShapeLimit)
+	if d.old != nil && d.new.Fingerprint == fingerprint { // analyzed only to find an omitted shape
+		if d.old, d.new = nil, nil; !d.omitted {
+			d.failure = nil
+		}
+	}
 	for _, values := range raw {
 		for _, v := range values {
 			size += len(v)
@@ -229,13 +235,13 @@ func (d *difference) extract(t *engine.Txn, ix *index, key []byte, limits worker
 
 // apply replaces a key's document. Views see the change atomically.
 func (f *follower) apply(ix *index, d *difference) {
-	if d.old == nil && d.new == nil && d.failure == nil {
+	if d.old == nil && d.new == nil && d.failure == nil && ix.omitted.keys[d.name] == nil {
 		return
 	}
 	slot := keys.Slot([]byte(d.name))
 	if d.new != nil {
 		if _, ok := f.m.panics.rejected[documentID{ix.id, d.new.Fingerprint}]; ok {
-			d.new, d.failure = nil, errRejected
+			d.new, d.failure, d.omitted = nil, errRejected, true
 		}
 	}
 	if d.new != nil && f.flusher.outOfMemory() {
@@ -248,7 +254,10 @@ func (f *follower) apply(ix *index, d *difference) {
 	f.lock()
 	defer f.unlock()
 	f.flusher.unflushed.markDirty()
-	if d.failure != nil && (!errors.Is(d.failure, engine.ErrCorrupt) || !f.store.IsImporting(slot)) {
+	if errors.Is(d.failure, engine.ErrCorrupt) && f.store.IsImporting(slot) { // the value is incomplete
+		d.failure, d.omitted = nil, false
+	}
+	if ix.omitted.note(d); d.failure != nil {
 		ix.failures.add(d.name, d.failure)
 	}
 	if d.new != nil {

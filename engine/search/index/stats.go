@@ -36,7 +36,7 @@ func (m *Manager) Info(ctx context.Context, db int, key string) (Info, error) {
 
 // InfoInSlots is like Info, but Docs counts only the documents of some slots, unless they are nil.
 func (m *Manager) InfoInSlots(ctx context.Context, db int, key string, slots *SlotSet) (info Info, err error) {
-	v, err := m.view(ctx, name{db, key}, true, func(ix *index) {
+	v, err := m.view(ctx, name{db, key}, 0, true, func(ix *index) {
 		info.Failures, info.LastError, info.LastErrorKey = int64(ix.failures.count), ix.failures.reason, ix.failures.lastKey
 		info.Progress = 1 - float64(ix.unverified.GetCardinality())/keys.Slots
 		info.Segments = len(ix.parts)

@@ -35,7 +35,7 @@ type pass struct {
 	pending []string // names to refresh
 }
 
-// markStale makes queries wait until the slots have been verified.
+// markStale schedules the verification of slots that have been complete.
 func (f *follower) markStale(ix *index, slots *roaring.Bitmap) {
 	if ix.pass != nil && ix.pass.slots.Intersects(slots) {
 		f.cancelPass(ix)
@@ -116,14 +116,11 @@ func (f *follower) nextSlots(ix *index) *roaring.Bitmap {
 }
 
 func (f *follower) newPass(ix *index, slots *roaring.Bitmap) (*pass, error) {
-	p := &pass{slots: slots}
+	p, set := &pass{slots: slots}, slotSetOf(slots)
 	f.lock()
+	ix.omitted.dropSlots(set) // the scan finds those that remain, and queries wait for it
 	p.unseen = pin(ix.parts)
 	f.unlock()
-	if len(p.unseen.parts) == 0 {
-		return p, nil
-	}
-	set := slotSetOf(slots)
 	for i := range p.unseen.parts {
 		part := &p.unseen.parts[i]
 		docs, err := part.Reader.InSlots(set.Has)
@@ -195,6 +192,7 @@ func (f *follower) scan(ix *index, p *pass) error {
 		f.m.o.Logger.Error("search: failed to read a slot; some of its keys are not indexed", "slot", slot, "index", ix.name.name, "err", err)
 		f.lock()
 		ix.failures.add("", fmt.Errorf("slot %d: %w", slot, err))
+		ix.omitted.addSlot(slot)
 		f.unlock()
 		p.bySlot, p.cursor = false, keys.Cursor(slot+1, 0)
 	case err != nil:

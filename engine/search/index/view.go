@@ -2,6 +2,7 @@ package index
 
 import (
 	"context"
+	"math"
 	"slices"
 	"time"
 
@@ -21,8 +22,10 @@ type View struct {
 	Parts []segment.Part
 	// Barrier is the log offset on which the view depends. A reply must wait for it.
 	Barrier engine.Offset
-	// Indexing is set during a backfill. Parts then lacks documents, or the fields that FT.ALTER has
-	// added.
+	// Omitted lists the valid keys that Parts lacks.
+	Omitted []Omission
+	// Indexing is set if Parts lacks the fields that FT.ALTER has added. Only in the view of Info, it
+	// may also lack documents.
 	Indexing bool
 
 	m       *Manager
@@ -43,18 +46,56 @@ func (v *View) Release() {
 // that had an expired field that was not yet deleted; the caller must evaluate them directly.
 func (v *View) Expired() (keys, fields [][]byte) { return v.expired.keys, v.expired.fields }
 
-// backfillWait is how long queries wait for a backfill of any size, measured from its start.
+// backfillWait is how long a backfill of any size is awaited by requests that can do without it,
+// measured from its start.
 const backfillWait = time.Second
 
-// View waits until an index reflects all writes that were acknowledged before the call, and returns
-// its state. It follows an alias. The caller must hold no lock of the store.
+// AllFields is the number of fields for a query that may use any of them.
+const AllFields = math.MaxInt
+
+// View waits until an index is complete and reflects all writes that were acknowledged before the
+// call, and returns its state. It follows an alias. The caller must hold no lock of the store.
 func (m *Manager) View(ctx context.Context, db int, key string) (*View, error) {
-	return m.view(ctx, name{db, key}, false, nil)
+	return m.ViewFields(ctx, db, key, AllFields)
+}
+
+// ViewFields is like View, for a query that uses only a number of fields at the start of the schema.
+// It need not wait for those that FT.ALTER has added.
+func (m *Manager) ViewFields(ctx context.Context, db int, key string, fields int) (*View, error) {
+	return m.view(ctx, name{db, key}, fields, false, nil)
+}
+
+// Built reports whether ViewFields would return without a long wait for unverified slots.
+func (m *Manager) Built(db int, key string, fields int) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.builtLocked(name{db, key}, fields)
+}
+
+// AwaitBuilt waits until Built is true.
+func (m *Manager) AwaitBuilt(ctx context.Context, db int, key string, fields int) error {
+	return m.await(ctx, func() bool { return m.builtLocked(name{db, key}, fields) })
+}
+
+func (m *Manager) builtLocked(n name, fields int) bool {
+	d := m.catalog.resolve(n)
+	if d == nil {
+		return true
+	}
+	ix := m.usable(d)
+	if ix == nil {
+		return false
+	}
+	built := ix.unverified.IsEmpty() || m.mayUsePrevious(ix, fields)
+	if !built {
+		m.awaited[ix] = struct{}{}
+	}
+	return built
 }
 
 // view implements View. If boundedWait is set, it waits for verification only briefly. If inspect
 // is not nil, it is called under mu with the index of the definition.
-func (m *Manager) view(ctx context.Context, n name, boundedWait bool, inspect func(*index)) (v *View, err error) {
+func (m *Manager) view(ctx context.Context, n name, fields int, boundedWait bool, inspect func(*index)) (v *View, err error) {
 	var verifyDeadline time.Time
 	if boundedWait {
 		verifyDeadline = time.Now().Add(backfillWait)
@@ -63,7 +104,7 @@ func (m *Manager) view(ctx context.Context, n name, boundedWait bool, inspect fu
 	// before the view's target or concurrent with the query.
 	importing, now := m.store.Importing(), m.now()
 	for listExpired := false; v == nil; {
-		r := request{m: m, name: n, d: m.catalog.resolve(n), verifyDeadline: verifyDeadline, inspect: inspect, now: now}
+		r := request{m: m, name: n, d: m.catalog.resolve(n), fields: fields, verifyDeadline: verifyDeadline, inspect: inspect, now: now}
 		if r.d == nil {
 			return nil, ErrNoIndex
 		}
@@ -89,6 +130,7 @@ type request struct {
 	m              *Manager
 	name           name
 	d              *definition
+	fields         int // see ViewFields
 	target         engine.Offset
 	verifyDeadline time.Time // when to stop waiting for verification, or zero
 	inspect        func(*index)
@@ -123,10 +165,11 @@ func (r *request) ready() bool {
 	use, verified := ix, true
 	if !ix.unverified.IsEmpty() {
 		awaitBackfill := time.Since(ix.created) < backfillWait || m.store.DBCounts(ix.physical).Keys <= m.o.smallDB
-		if !awaitBackfill && m.mayUsePrevious(ix) {
+		if !awaitBackfill && m.mayUsePrevious(ix, r.fields) {
 			use = ix.previous
 		}
-		verified = !awaitBackfill && use.stale.IsEmpty() || !r.verifyDeadline.IsZero() && !time.Now().Before(r.verifyDeadline)
+		mayBePartial := !r.verifyDeadline.IsZero() && (!awaitBackfill && use.stale.IsEmpty() || !time.Now().Before(r.verifyDeadline))
+		verified = use.unverified.IsEmpty() || mayBePartial
 	}
 	if !verified || m.position < r.target || !use.passed(r.target) {
 		m.awaited[use] = struct{}{}
@@ -136,19 +179,21 @@ func (r *request) ready() bool {
 		return true
 	}
 	r.view = m.newView(r.d, use.parts)
-	r.view.index, r.view.Indexing = use, !ix.unverified.IsEmpty()
+	r.view.index, r.view.Omitted, r.view.Indexing = use, use.omitted.list(), !ix.unverified.IsEmpty()
 	if r.inspect != nil {
 		r.inspect(ix)
 	}
 	return true
 }
 
-// mayUsePrevious reports whether the generation before FT.ALTER may serve queries. If the new one
-// is stale, it may already have been reported as built. The old one then shows an earlier state,
-// which only a replica may return. After an upgrade, both can have the same definition, and the old
-// one is then as good. The caller must hold mu.
-func (m *Manager) mayUsePrevious(ix *index) bool {
-	return ix.previous != nil && (ix.stale.IsEmpty() || m.store.Following() || slices.Equal(ix.args, ix.previous.args))
+// mayUsePrevious reports whether the generation before FT.ALTER may serve a query of some fields. If
+// the new one is stale, it may already have been reported as built. The old one then shows an
+// earlier state, which only a replica may return. After an upgrade, both can have the same
+// definition, and the old one is then as good. The caller must hold mu.
+func (m *Manager) mayUsePrevious(ix *index, fields int) bool {
+	old := ix.previous
+	suffices := old != nil && old.unverified.IsEmpty() && min(fields, len(ix.schema.Fields)) <= len(old.schema.Fields)
+	return suffices && (ix.stale.IsEmpty() || m.store.Following() || slices.Equal(ix.args, old.args))
 }
 
 // Backfilling reports whether an index has unverified slots, or has not been opened yet.

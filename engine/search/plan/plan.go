@@ -40,6 +40,9 @@ type Config struct {
 	// Warm, if set, reads the vectors of a key into the cache. It must be safe for concurrent use.
 	Warm func(key []byte, field int)
 
+	// SortValue, if set, returns the whole value of a field whose sort key may be truncated.
+	SortValue func(key []byte, field int) (expr.Value, error)
+
 	// Payload is compared with the payload of each match, if Scorer is Hamming. StoredPayload
 	// returns that of a key, and may return nil if its length differs.
 	Payload       []byte

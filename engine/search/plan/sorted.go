@@ -91,9 +91,30 @@ func (m *Matches) firstValue(o Order) float64 {
 func (r *ranking) scan(p *part, docs *roaring.Bitmap) {
 	r.lostTie = false
 	docs.Iterate(func(doc uint32) bool {
-		r.offer(p, &Candidate{Ref: Ref{p.index, doc}, Sort: r.sortKey(p, doc)})
+		c := Candidate{Ref: Ref{p.index, doc}, Sort: r.sortKey(p, doc)}
+		if r.m.c.SortValue != nil && r.m.c.Schema.Fields[r.order.field].MaybeTruncated(c.Sort) && r.mayCompete(&c) {
+			c.Sort = r.wholeValue(c.Ref)
+		}
+		r.offer(p, &c)
 		return !r.m.step()
 	})
+}
+
+// mayCompete reports whether a value that starts with c.Sort can be a candidate.
+func (r *ranking) mayCompete(c *Candidate) bool {
+	return !r.full() || r.order.compare(c, &r.heap[0]) <= 0 || strings.HasPrefix(r.heap[0].Sort.Str, c.Sort.Str)
+}
+
+func (r *ranking) wholeValue(ref Ref) expr.Value {
+	m, c := r.m, Candidate{Ref: ref}
+	if m.identify(&c); m.err != nil {
+		return expr.Value{}
+	}
+	m.seeker.Release() // SortValue waits for locks, which must not delay closing the index
+	defer m.seeker.Hold()
+	value, err := m.c.SortValue(c.Key, r.order.field)
+	m.fail(err)
+	return value
 }
 
 func (r *ranking) sortKey(p *part, doc uint32) expr.Value {

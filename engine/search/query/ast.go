@@ -26,15 +26,12 @@ type Options struct {
 	NoKeys         bool // INKEYS has an empty list, so nothing matches
 
 	MaxExpansions int                 // 0 means DefaultMaxExpansions
-	MinPrefix     int                 // 0 means DefaultMinPrefix
+	MinPrefix     int                 // a shorter prefix, suffix or infix is an error
 	Synonyms      map[string][]string // the terms of each group
 }
 
-// Redis's defaults for Options.
-const (
-	DefaultMaxExpansions = 200
-	DefaultMinPrefix     = 2
-)
+// DefaultMaxExpansions is Redis's default for Options.MaxExpansions.
+const DefaultMaxExpansions = 200
 
 // NumericFilter is the FILTER argument of FT.SEARCH. The bounds are inclusive; see ParseBound.
 type NumericFilter struct {
@@ -238,6 +235,39 @@ func (q *Query) Yielded() []string {
 		names = append(names, q.KNN.As)
 	}
 	return names
+}
+
+// FieldsUsed returns the number of fields at the start of the schema that include all that q reads.
+func (q *Query) FieldsUsed() int {
+	last := -1
+	use := func(fields ...int) {
+		for _, i := range fields {
+			last = max(last, i)
+		}
+	}
+	Walk(q.Root, func(n Node) bool {
+		switch n := n.(type) {
+		case *Term:
+			use(n.Fields...)
+		case *Pattern:
+			use(n.Fields...)
+		case *Range:
+			use(n.Field)
+		case *Geo:
+			use(n.Field)
+		case *Shape:
+			use(n.Field)
+		case *Missing:
+			use(n.Field)
+		case *VectorRange:
+			use(n.Field)
+		}
+		return true
+	})
+	if q.KNN != nil {
+		use(q.KNN.Field)
+	}
+	return last + 1
 }
 
 // HighlightOptions holds the HIGHLIGHT argument of FT.SEARCH.

@@ -56,7 +56,7 @@ type scope struct {
 // Parse parses a query for an index with the schema s. The text of an error is the reply for the
 // client. The values of parameters are never parsed as query text.
 func Parse(s *schema.Schema, query string, o Options) (*Query, error) {
-	o.Dialect, o.MinPrefix = cmp.Or(o.Dialect, 1), cmp.Or(o.MinPrefix, DefaultMinPrefix)
+	o.Dialect = cmp.Or(o.Dialect, 1)
 	q, err := parse(s, query, o)
 	if err != nil && o.Dialect == 1 {
 		o.Dialect = 2

@@ -246,8 +246,11 @@ func (p *parser) newPattern(fields []int, prefix, label string, match func(strin
 
 // affix returns the node for a word with a leading star, a trailing star or both.
 func (p *parser) affix(fields []int, word string, leading, trailing bool) Node {
-	if len(word) < p.options.MinPrefix {
+	if word == "" {
 		fields = nil
+	} else if len(word) < p.options.MinPrefix {
+		p.failf("ERR a prefix, suffix or infix needs at least %d bytes; see search-min-prefix", p.options.MinPrefix)
+		return nil
 	}
 	return p.newAffix(fields, word, leading, trailing)
 }

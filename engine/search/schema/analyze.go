@@ -120,6 +120,17 @@ func (s *Schema) scalar(r Raw, input int) expr.Value {
 	}
 }
 
+// SortValue returns Values.Sort of a field without truncation. r must be valid.
+func (s *Schema) SortValue(r Raw, field int) expr.Value {
+	f, out := s.Fields[field], Values{}
+	f.NoIndex, f.Sortable, f.UNF = true, true, true
+	a := analyzers.Get().(*analyzer)
+	defer a.release()
+	a.schema, a.memoryLeft = s, math.MaxInt
+	_ = a.addField(&f, &out, r[field])
+	return out.Sort
+}
+
 func (a *analyzer) addField(f *Field, out *Values, values [][]byte) error {
 	if f.Type == GeoShape && len(values) > 1 {
 		return errorf("The GEOSHAPE field `%.128s` has more than one value", f.Name)

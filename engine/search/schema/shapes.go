@@ -1,8 +1,24 @@
 package schema
 
 import (
+	"errors"
+	"fmt"
+
 	"github.com/cairndb/cairn/engine/search/internal/shape"
 )
+
+// ErrShapeLimit matches the Document.Failure of a shape that is too large to be indexed.
+var ErrShapeLimit = shape.ErrLimit
+
+// MayExceedShapeLimit reports whether the analysis of r could find a shape that is too large.
+func (s *Schema) MayExceedShapeLimit(r Raw) bool {
+	for i := range s.Fields {
+		if s.Fields[i].Type == GeoShape && len(r[i]) > 0 && len(r[i][0]) >= shape.SmallBytes {
+			return true
+		}
+	}
+	return false
+}
 
 // parseSystem consumes the optional coordinate system of a GEOSHAPE field.
 func (f *Field) parseSystem(a *arguments) {
@@ -18,7 +34,9 @@ func (f *Field) parseSystem(a *arguments) {
 func (a *analyzer) addShape(wkt []byte) {
 	s, err := shape.Parse(a.field.System, string(wkt))
 	if err != nil {
-		a.doc.Failure = errorf("Error indexing geoshape: %v", err)
+		if !errors.Is(a.doc.Failure, ErrShapeLimit) {
+			a.doc.Failure = fmt.Errorf("Error indexing geoshape: %w", err) //nolint:staticcheck // Redis's text
+		}
 		return
 	}
 	a.memoryLeft -= vertexCost * s.Vertices()

@@ -60,6 +60,10 @@ type claim struct {
 	slots *slotmap.Set // nil in standalone mode
 	// migrating lists, by target, the slots whose keys are being moved one by one.
 	migrating map[slotmap.NodeID][]uint16
+	// counted lists the keys of those slots in the query's snapshot. Once listed is set, keys that
+	// move later do not matter, because the snapshot has them.
+	counted [][]byte
+	listed  bool
 
 	view               *cluster.View
 	clock              uint64
@@ -75,7 +79,7 @@ func (s *Service) claimSlots(store *engine.Store, r *request) (*claim, error) {
 	l := s.currentLayout() // after the clock, so that a change in between is noticed
 	c.view, c.replica = l.view, l.view.Self().Primary != ""
 	switch {
-	case c.replica && !(r.Replica && l.view.Synced() && s.o.Host.ReplicaIsFresh()):
+	case c.replica && !(r.Replica && l.view.Synced() && s.o.Host.ReplicaIsFresh() && !l.view.PrimaryMayMigrate()):
 		return nil, errNotServed
 	case !c.replica && !s.o.Cluster.Serving():
 		return nil, errNotServed
@@ -83,6 +87,9 @@ func (s *Service) claimSlots(store *engine.Store, r *request) (*claim, error) {
 	c.slots = slotmap.Intersect(r.Slots.set(), &l.local)
 	if r.Importing {
 		c.slots = filter(r.Slots.set(), func(slot uint16) bool { return l.local.Has(slot) || l.view.Importing(slot) })
+		if isReturningKeys(store, l.view, slotmap.Without(r.Slots.set(), c.slots)) {
+			return nil, errNotServed
+		}
 	}
 	// Another node may already accept writes for a suspended slot.
 	if _, some := l.view.Suspended(nil, true); some {
@@ -102,7 +109,7 @@ func (s *Service) claimSlots(store *engine.Store, r *request) (*claim, error) {
 }
 
 func (c *claim) noteMigrating(view *cluster.View) {
-	if _, some := view.Open(); !some || c.importing {
+	if _, some := view.Open(); !some || c.importing || c.listed {
 		return
 	}
 	for _, slot := range slotList(c.slots) {

@@ -8,9 +8,7 @@ import (
 	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/engine/search"
-	"github.com/cairndb/cairn/engine/search/index"
 	"github.com/cairndb/cairn/engine/search/source"
-	"github.com/cairndb/cairn/engine/wake"
 )
 
 // deleteBatch is the number of keys that one commit deletes. It bounds how long slots stay locked.
@@ -29,15 +27,6 @@ func (j *shardJob) deleteKeys(ctx context.Context) error {
 		return errSkippedKeys
 	}
 	rows, err := j.a.shard.Rows(ctx, j.t, &j.search.Query, search.Wanted{})
-	for err == nil && len(rows.Warnings()) > 0 { // a backfill has yet to find some of the keys
-		_ = rows.Close()
-		if j.t != nil {
-			return index.ErrBehind
-		}
-		if err = wake.Sleep(ctx, backfillInterval); err == nil {
-			rows, err = j.a.shard.Rows(ctx, j.t, &j.search.Query, search.Wanted{})
-		}
-	}
 	if err != nil {
 		return err
 	}

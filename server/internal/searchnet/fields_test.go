@@ -22,7 +22,7 @@ func listFieldTypes(path string, t reflect.Type, outer []reflect.Type) (lines []
 		return listFieldTypes(fmt.Sprintf("%s[%s]", path, t.Key().Kind()), t.Elem(), outer)
 	case reflect.Struct:
 		for f := range t.Fields() {
-			if f.IsExported() && !slices.Contains(outer, t) {
+			if f.IsExported() && f.Type.Kind() != reflect.Func && !slices.Contains(outer, t) {
 				lines = append(lines, listFieldTypes(path+"."+f.Name, f.Type, append(outer, t))...)
 			}
 		}

@@ -2,6 +2,7 @@ package searchnet
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	"github.com/cairndb/cairn/cluster/slotmap"
@@ -62,21 +63,27 @@ func addInfo(sum, node *index.Info, n int) {
 	sum.Progress += (node.Progress - sum.Progress) / float64(n+1)
 }
 
-// info describes the index on this shard. A transaction cannot wait for the indexer, which has the
-// other statistics, so it only counts the documents.
+// info describes the index on this shard.
 func (j *shardJob) info(ctx context.Context) (*index.Info, error) {
 	q := &j.search.Query
-	if j.t == nil {
-		info, err := j.a.indexes.InfoInSlots(ctx, q.DB, q.Index, q.Slots)
-		return &info, err
+	q.AllowPartial = true // the reply reports the keys that cannot be indexed
+	if j.t != nil {
+		return j.infoInTransaction(ctx)
 	}
-	res, err := j.a.shard.Search(ctx, j.t, &search.Request{Query: *q})
-	if err != nil {
-		return nil, err
+	info, err := j.a.indexes.InfoInSlots(ctx, q.DB, q.Index, q.Slots)
+	if keysAreMoving := j.claim.migrating != nil || j.claim.importing; err == nil && keysAreMoving && !info.Indexing {
+		info.Docs, info.Reach, err = j.a.shard.Count(ctx, nil, q)
 	}
-	info := &index.Info{Docs: res.Total, MaxDoc: res.Total, Indexing: len(res.Warnings) > 0}
-	if !info.Indexing {
-		info.Progress = 1
+	return &info, err
+}
+
+// infoInTransaction only counts the documents, because a transaction cannot wait for the indexer,
+// which has the other statistics.
+func (j *shardJob) infoInTransaction(ctx context.Context) (*index.Info, error) {
+	q := &j.search.Query
+	docs, _, err := j.a.shard.Count(ctx, j.t, q)
+	if errors.Is(err, index.ErrBehind) && j.a.indexes.Backfilling(q.DB, q.Index) {
+		return &index.Info{Indexing: true}, nil
 	}
-	return info, nil
+	return &index.Info{Docs: docs, MaxDoc: docs, Progress: 1}, err
 }

@@ -85,6 +85,9 @@ func (r *response) bytes() (n int) {
 	for _, v := range r.Values {
 		n += stringHeader + len(v)
 	}
+	for _, name := range r.Counted {
+		n += stringHeader + len(name)
+	}
 	for i := range r.Series {
 		n += int(r.Series[i].Bytes())
 	}

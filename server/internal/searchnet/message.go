@@ -97,6 +97,8 @@ type response struct {
 	// on the given nodes.
 	Served    *slotSet
 	Migrating map[slotmap.NodeID][]uint16
+	// Counted lists the keys of those slots that the response covers.
+	Counted [][]byte
 
 	Result *search.Result
 	Values []string

@@ -132,6 +132,7 @@ func (s *Service) bind(q search.Query, def Definition) search.Query {
 	o := &q.Options
 	o.Dialect = cmp.Or(o.Dialect, conf.Dialect)
 	o.MaxExpansions, o.MinPrefix = conf.MaxExpansions, conf.MinPrefix
+	q.AllowPartial = conf.PartialResults
 	return q
 }
 
@@ -139,7 +140,10 @@ func (s *Service) bind(q search.Query, def Definition) search.Query {
 func (s *Service) Search(ctx context.Context, c Caller, r *search.Request) (res *search.Result, err error) {
 	err = s.coordinate(ctx, c, r.Query, func(ctx context.Context, def Definition, q search.Query) error {
 		bound := *r
-		bound.Query = q
+		if bound.Query = q; r.Companion != nil {
+			bound.Companion = new(*r.Companion)
+			bound.Companion.Query = s.bind(r.Companion.Query, def)
+		}
 		res, err = s.gather(ctx, c, def, &bound)
 		return err
 	})

@@ -72,9 +72,12 @@ type scatterRun struct {
 	s       *Service
 	request *request
 	missing *slotmap.Set
-	// arrived holds, by target, the slots whose source has answered during a key-by-key move. The
-	// target is asked second, so a key that moves in between is seen twice instead of being missed.
+	// arrived holds, by target, the slots whose source has answered during a key-by-key move.
+	// counted holds the keys that the sources have covered, and closed the slots that a target has
+	// not served, also in earlier runs. See moving_keys.go.
 	arrived map[slotmap.NodeID]*slotmap.Set
+	counted [][]byte
+	closed  *slotmap.Set
 }
 
 // scatter runs a request on all slots of an index. It returns search.ErrVersion if a shard has
@@ -83,12 +86,16 @@ func (s *Service) scatter(ctx context.Context, c Caller, def Definition, r *requ
 	if s.o.Cluster == nil || c.Txn != nil {
 		return s.readLocally(ctx, c, def, r)
 	}
-	run := &scatterRun{s: s, request: r, missing: slotsOfPrefixes(def.Schema.Prefixes)}
-	if err := run.complete(ctx, c.ReadOnly && r.Op != opDeleteKeys); err != nil {
-		run.close()
-		return nil, err
+	for closed := new(slotmap.Set); ; {
+		run := &scatterRun{s: s, request: r, missing: slotsOfPrefixes(def.Schema.Prefixes), closed: closed}
+		err := run.complete(ctx, c.ReadOnly && r.Op != opDeleteKeys)
+		if err == nil {
+			return &run.gathered, nil
+		}
+		if run.close(); !errors.Is(err, errKeysReturned) {
+			return nil, err
+		}
 	}
-	return &run.gathered, nil
 }
 
 func (s *Service) readLocally(ctx context.Context, c Caller, def Definition, r *request) (*gathered, error) {
@@ -200,6 +207,9 @@ func (r *scatterRun) ask(ctx context.Context, work []assignment) {
 		defer guard.Recover(&a.err)
 		request := *r.request
 		request.Slots, request.Replica, request.Importing = (*slotSet)(a.slots), a.replica, a.importing
+		if a.importing {
+			request.Search = r.excluding(a.slots)
+		}
 		a.res, a.err = r.s.call(ctx, a.node, &request)
 	}
 	// This goroutine takes the last assignment, which is this node's if it has one.
@@ -229,7 +239,7 @@ func (r *scatterRun) collect(ctx context.Context, work []assignment) (progress b
 		switch {
 		case a.err == nil:
 			r.accept(a)
-			progress = true
+			progress, err = true, cmp.Or(err, r.checkTarget(a))
 		case errors.Is(a.err, search.ErrVersion), errors.Is(a.err, index.ErrNoIndex):
 			differing = append(differing, a.node)
 		case !errors.Is(a.err, errNotServed) && !errors.Is(a.err, errNoResponse):
@@ -248,7 +258,7 @@ func (r *scatterRun) collect(ctx context.Context, work []assignment) (progress b
 }
 
 func (r *scatterRun) accept(a *assignment) {
-	r.parts = append(r.parts, a.res)
+	r.parts, r.counted = append(r.parts, a.res), append(r.counted, a.res.Counted...)
 	if !a.importing && a.res.Served != nil {
 		r.missing = slotmap.Without(r.missing, a.res.Served.set())
 	}

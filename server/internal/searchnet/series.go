@@ -143,7 +143,7 @@ func (j *shardJob) seriesOptions() search.SeriesOptions {
 	all := slices.Contains(j.request.Series.Readable, "*") // as a glob, it would reject the empty key
 	return search.SeriesOptions{
 		DB: j.search.DB, Slots: (*index.SlotSet)(j.claim.slots), Cluster: j.s.o.Cluster != nil, Separate: j.request.Importing,
-		Page: j.request.Series.Page,
+		Page: j.request.Series.Page, Pause: j.pause,
 		Readable: func(key []byte) bool {
 			return all || slices.ContainsFunc(patterns, func(p glob.Pattern) bool { return p.Match(key) })
 		},

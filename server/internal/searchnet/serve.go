@@ -163,7 +163,8 @@ func (s *Service) read(ctx context.Context, t *engine.Txn, r *request) (res *res
 		}
 		job := &shardJob{s: s, a: a, t: t, claim: c, request: r, search: *r.Search}
 		if res, err = job.run(ctx); err == nil {
-			res.Served, res.Migrating, res.node = (*slotSet)(c.slots), c.migrating, s.view().Self().ID
+			res.Served, res.node = (*slotSet)(c.slots), s.view().Self().ID
+			res.Migrating, res.Counted = c.migrating, c.counted
 		}
 		return err
 	})
@@ -210,6 +211,9 @@ func (j *shardJob) run(ctx context.Context) (*response, error) {
 	}
 	if slots := j.claim.slots; slots != nil && *slots != *allSlots {
 		q.Slots = (*index.SlotSet)(slots)
+	}
+	if j.t == nil && j.request.Op != opDeleteKeys {
+		q.Pause, q.OnView = j.pause, j.listMigrating
 	}
 	switch j.request.Op {
 	case opAggregate:
@@ -261,6 +265,16 @@ func (j *shardJob) step(ctx context.Context, reads bool, work func() (engine.Off
 		return lost
 	}
 	return err
+}
+
+// pause implements search.Query.Pause inside step. It lets another query run meanwhile, so that an
+// index that is being built does not block the queries of other indexes.
+func (j *shardJob) pause(wait func() error) error {
+	if !j.runExclusive {
+		<-j.s.running
+		defer func() { j.s.running <- struct{}{} }()
+	}
+	return wait()
 }
 
 // limited runs work once fewer than the maximum number of queries are running.

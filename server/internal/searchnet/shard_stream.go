@@ -3,7 +3,6 @@ package searchnet
 import (
 	"context"
 	"errors"
-	"slices"
 	"sync"
 
 	"github.com/cairndb/cairn/engine"
@@ -95,9 +94,6 @@ func (j *shardJob) openStream(ctx context.Context) (*response, error) {
 	res, err := stream.batch(ctx, true)
 	if err == nil {
 		res.Warnings = warnings
-		// Documents that a key-by-key migration removed so far are not lost: the migration targets
-		// are queried after this batch, and have those keys.
-		stream.documents.TakeSkipped()
 	}
 	return res, err
 }
@@ -126,25 +122,10 @@ func (st *shardStream) next(ctx context.Context) (res *response, err error) {
 	}
 	defer st.a.release()
 	err = st.a.run(ctx, func(ctx context.Context) error {
-		if res, err = st.batch(ctx, false); err == nil && st.lostKeys() {
-			st.close()
-			return errNotServed
-		}
+		res, err = st.batch(ctx, false)
 		return err
 	})
 	return res, err
-}
-
-// lostKeys reports whether a key-by-key move may have removed a document since the last batch. The
-// move's target has already responded, or was never queried, so the document would be missing.
-func (st *shardStream) lostKeys() bool {
-	skipped := st.documents.TakeSkipped()
-	for _, slots := range st.claim.migrating {
-		if slices.ContainsFunc(slots, skipped.Has) {
-			return true
-		}
-	}
-	return false
 }
 
 // batch reads the next rows. A transaction reads them all, because a cursor outlives its lock.

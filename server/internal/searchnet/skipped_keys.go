@@ -3,6 +3,7 @@ package searchnet
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/cairndb/cairn/engine/search"
 )
@@ -15,11 +16,16 @@ import (
 var errSkippedKeys = errors.New("ERR the index was created with SKIPINITIALSCAN and may hold keys that preceded it, " +
 	"so nothing was deleted; use FT.DROPINDEX without DD, and delete the keys separately")
 
+// skipCheckTimeout limits how long FT.CREATE waits for the backfill.
+const skipCheckTimeout = 2 * time.Second
+
 // clearSkipIfEmpty removes SKIPINITIALSCAN from the definition of a new index, if the index is
 // complete and has no documents. After a failure the option remains, which is safe.
 func (s *Service) clearSkipIfEmpty(ctx context.Context, c Caller, name string) {
 	c.ReadOnly = false // a replica may lack recent keys
-	err := s.coordinate(ctx, c, matchAllQuery(name), func(ctx context.Context, def Definition, q search.Query) error {
+	all := matchAllQuery(name)
+	all.Timeout = skipCheckTimeout
+	err := s.coordinate(ctx, c, all, func(ctx context.Context, def Definition, q search.Query) error {
 		res, err := s.gather(ctx, c, def, &search.Request{Query: q})
 		if err != nil || res.Total > 0 || len(res.Warnings) > 0 {
 			return err

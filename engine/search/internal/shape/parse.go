@@ -22,6 +22,21 @@ const (
 	MaxEdgePairs = 1_000_000
 )
 
+// ErrLimit matches the errors about a shape that exceeds a limit on its size, but may be valid.
+var ErrLimit = errors.New("the shape exceeds the limit")
+
+// SmallBytes is a length of text below which a valid shape cannot exceed a limit on its size.
+const SmallBytes = 2048
+
+// edgePairsError is the form of ErrLimit for MaxEdgePairs.
+type edgePairsError struct{}
+
+func (edgePairsError) Unwrap() error { return ErrLimit }
+
+func (edgePairsError) Error() string {
+	return fmt.Sprintf("more than %d pairs of edges have overlapping bounding boxes", MaxEdgePairs)
+}
+
 // Parse parses and validates a POINT or POLYGON in well-known text (WKT). As in Redis, a ring may
 // have either orientation, repeat a vertex, and omit its closing vertex.
 func Parse(system System, wkt string) (*Shape, error) {
@@ -30,7 +45,7 @@ func Parse(system System, wkt string) (*Shape, error) {
 		return nil, err
 	}
 	if len(sequences) > MaxRings {
-		return nil, fmt.Errorf("the shape exceeds the limit of %d rings", MaxRings)
+		return nil, fmt.Errorf("%w of %d rings", ErrLimit, MaxRings)
 	}
 	s := &Shape{system: system}
 	for _, sequence := range sequences {
@@ -66,9 +81,9 @@ func parseText(wkt string) (sequences []geom.Sequence, isPoint bool, err error) 
 	case start != "POLYGON" && !strings.HasPrefix(start, "POINT"):
 		return nil, false, errors.New("unknown geometry type; expected POINT or POLYGON")
 	case len(wkt) > MaxBytes:
-		return nil, false, fmt.Errorf("the shape exceeds the limit of %d bytes", MaxBytes)
+		return nil, false, fmt.Errorf("%w of %d bytes", ErrLimit, MaxBytes)
 	case strings.Count(wkt, ",") >= MaxVertices:
-		return nil, false, fmt.Errorf("the shape exceeds the limit of %d vertices", MaxVertices)
+		return nil, false, fmt.Errorf("%w of %d vertices", ErrLimit, MaxVertices)
 	}
 	g, err := geom.UnmarshalWKT(wkt, geom.NoValidate{})
 	switch {
@@ -124,7 +139,7 @@ func (p *polygon) validate() error {
 		return errors.New("the polygon does not fit in a hemisphere")
 	}
 	if p.area.exceedsEdgePairs() {
-		return fmt.Errorf("more than %d pairs of edges have overlapping bounding boxes", MaxEdgePairs)
+		return edgePairsError{}
 	}
 	g := p.area.geometry()
 	if err := g.Validate(); err != nil {

@@ -225,8 +225,7 @@ func (a *arguments) params(o *query.Options) {
 	}
 }
 
-// limit consumes the arguments of LIMIT. Unless maximum is 0, it bounds each of them, and the
-// page is cut after that many results.
+// limit consumes the arguments of LIMIT. Unless maximum is 0, it bounds each of them.
 func (a *arguments) limit(maximum int) (offset, count int) {
 	offset, count = a.integer("LIMIT", 0, math.MaxInt), a.integer("LIMIT", 0, math.MaxInt)
 	switch {
@@ -238,8 +237,6 @@ func (a *arguments) limit(maximum int) (offset, count int) {
 		a.fail("OFFSET exceeds maximum of %d", maximum)
 	case maximum > 0 && count > maximum:
 		a.fail("LIMIT exceeds maximum of %d", maximum)
-	case maximum > 0:
-		count = min(count, maximum-offset)
 	}
 	return offset, count
 }

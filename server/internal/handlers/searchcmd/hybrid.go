@@ -26,8 +26,8 @@ const (
 	hybridDistance = "__hybrid_distance"
 )
 
-// hybrid implements FT.HYBRID. It runs two searches, each of which is merged across all shards, and
-// fuses their results.
+// hybrid implements FT.HYBRID. It runs two searches on one snapshot of each shard, merges each of
+// them across the shards, and fuses their results.
 func hybrid(c *command.Ctx) {
 	a := &arguments{all: c.Args[2:]}
 	r := parseHybrid(c, a)
@@ -47,7 +47,7 @@ func (r *hybridRequest) run(ctx context.Context, k *call) error {
 	if err != nil {
 		return err
 	}
-	r.query.Index = d.Entry.Name // an alias may move between the two searches
+	r.query.Index = d.Entry.Name // an alias may move before the searches
 	i, ok := d.Schema.Field(r.vsim.field)
 	if !ok || d.Schema.Fields[i].Type != schema.Vector {
 		return replyError(fmt.Sprintf("Expected a VECTOR field in VSIM, but got `%.128s`", r.vsim.field))
@@ -63,8 +63,7 @@ func (r *hybridRequest) run(ctx context.Context, k *call) error {
 		}
 	}
 	textRequest := search.Request{Query: r.query, Limit: r.window, WithScores: true, Load: r.selection(h.Wanted())}
-	vectorRequest, err := r.vsim.request(textRequest, field)
-	if err != nil {
+	if textRequest.Companion, err = r.vsim.request(textRequest, field); err != nil {
 		return err
 	}
 	text, err := k.service.Search(ctx, k.caller, &textRequest)
@@ -74,13 +73,9 @@ func (r *hybridRequest) run(ctx context.Context, k *call) error {
 	if text.K >= 0 {
 		return replyError("Vector expressions are not allowed in FT.HYBRID SEARCH")
 	}
-	vectors, err := k.service.Search(ctx, k.caller, vectorRequest)
-	if err != nil {
-		return err
-	}
 	rows := h.Fuse(
 		candidates(text, func(h *search.Hit) float64 { return h.Score }),
-		candidates(vectors, func(h *search.Hit) float64 { return aggregate.Similarity(field.Metric, takeDistance(h)) }),
+		candidates(text.Companion, func(h *search.Hit) float64 { return aggregate.Similarity(field.Metric, takeDistance(h)) }),
 		k.service.Env())
 	defer rows.Close()
 	b := &batch{rows: resp.Writer{Proto3: k.out.Proto3, Meter: k.out.Meter}, maxBytes: k.service.MaxReplyBytes()}
@@ -88,9 +83,7 @@ func (r *hybridRequest) run(ctx context.Context, k *call) error {
 	if err := cmp.Or(err, b.requireAll()); err != nil {
 		return err
 	}
-	warnings := slices.Concat(text.Warnings, vectors.Warnings)
-	slices.Sort(warnings)
-	writeHybrid(k.out, b, rows.Total(), slices.Compact(warnings), time.Since(start))
+	writeHybrid(k.out, b, rows.Total(), text.Warnings, time.Since(start))
 	return nil
 }
 

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/cairndb/cairn/engine/search"
@@ -29,6 +30,8 @@ type searchRequest struct {
 	search.Request
 	withSortKeys, withPayloads, withFields bool
 	names                                  map[string]string // see returnedNames
+	// maxTotal is set if the page was cut to end at that rank, which must not cost any results.
+	maxTotal int64
 }
 
 func searchCommand(c *command.Ctx) { runSearch(c, c.Args[2:], nil) }
@@ -45,6 +48,9 @@ func runSearch(c *command.Ctx, args [][]byte, p *profile) {
 		res, err := k.service.Search(ctx, k.caller, &r.Request)
 		if err != nil {
 			return err
+		}
+		if r.maxTotal > 0 && res.Total > r.maxTotal {
+			return replyError("LIMIT exceeds maximum of " + strconv.FormatInt(r.maxTotal, 10) + "; see search-max-search-results")
 		}
 		// The estimate usually exceeds the reply's size, but uses less memory than growing the
 		// buffer in steps.
@@ -63,9 +69,6 @@ func runSearch(c *command.Ctx, args [][]byte, p *profile) {
 func parseSearch(c *command.Ctx, text []byte, a *arguments) *searchRequest {
 	r := &searchRequest{Query: newQuery(c, c.Args[1], text), Limit: defaultLimit}
 	maxResults := c.Node.Config.Search().MaxSearchResults
-	if maxResults > 0 {
-		r.Limit = min(r.Limit, maxResults)
-	}
 	sel, noContent := source.Selection{All: true}, false
 	for a.more() {
 		switch {
@@ -78,6 +81,9 @@ func parseSearch(c *command.Ctx, text []byte, a *arguments) *searchRequest {
 		case !r.option(a) && !a.queryOption(&r.Query):
 			a.failUnknown()
 		}
+	}
+	if maxResults > 0 && r.Limit > maxResults-r.Offset {
+		r.Limit, r.maxTotal = maxResults-r.Offset, int64(maxResults)
 	}
 	if r.ExplainScore && !r.WithScores {
 		a.fail("EXPLAINSCORE must be accompanied with WITHSCORES")

@@ -15,8 +15,8 @@ import (
 
 const (
 	maxDictionaries = 16
-	// maxCorrections limits the suggestions for one word.
-	maxCorrections = 1000
+	// maxDictionaryCorrections limits the suggestions that the dictionaries add to one reply.
+	maxDictionaryCorrections = 64_000
 )
 
 // spellcheckRequest is a parsed FT.SPELLCHECK.
@@ -98,14 +98,18 @@ func (r *spellcheckRequest) run(ctx context.Context, k *call) (found []misspelli
 	for i, w := range words {
 		matchers[i] = text.NewFuzzy(w.Text, r.distance)
 	}
+	added := 0
 	err = k.eachTerm(ctx, r.include, func(term string) {
 		for i, w := range words {
-			// A term that only a dictionary has ranks last, so further ones would be cut.
-			if len(w.Similar) < maxCorrections && w.Similar[term] == 0 && matchers[i].Match(term) {
+			if _, known := w.Similar[term]; !known && added <= maxDictionaryCorrections && matchers[i].Match(term) {
 				w.Similar[term] = 0
+				added++
 			}
 		}
 	})
+	if added > maxDictionaryCorrections {
+		return nil, replyError("ERR the dictionaries have too many suggestions; lower DISTANCE, or check fewer words")
+	}
 	for _, w := range words {
 		found = append(found, misspelling{w.Text, bestCorrections(w.Similar, spelling.Docs)})
 	}
@@ -136,7 +140,7 @@ func bestCorrections(counts map[string]int64, docs int64) []correction {
 	terms := slices.SortedFunc(maps.Keys(counts), func(a, b string) int {
 		return cmp.Or(cmp.Compare(counts[b], counts[a]), strings.Compare(a, b))
 	})
-	corrections := make([]correction, min(len(terms), maxCorrections))
+	corrections := make([]correction, len(terms))
 	for i := range corrections {
 		corrections[i] = correction{terms[i], float64(counts[terms[i]]) / float64(max(docs, 1))}
 	}

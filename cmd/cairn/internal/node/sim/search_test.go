@@ -221,21 +221,40 @@ func TestSearchWhileKeysMoveOneByOne(t *testing.T) {
 	seeds.SkipSequential(t)
 	Run(t, func(t *testing.T, s *Sim) {
 		const docs = 4
-		nodes := formShards(t, s.StartNodes(3), 3)
+		all := formShards(t, s.StartNodes(4), 3)
+		nodes, replica := all[:3], dial(t, replicaOf(t, all, all[0]))
 		name := func(i int) string { return fmt.Sprintf("doc:{%s}%d", tagIn(0), i) }
 		eventually(t, nodes[0], createIndex...)
 		loadDocs(t, nodes, docs, name)
-		r := &reshard{t: t, sim: s, nodes: nodes, source: nodes[0], target: nodes[1]}
+		if _, err := replica.Must("READONLY"); err != nil {
+			t.Fatal(err)
+		}
+		queries := startSearcher(t, nodes, docs)
+		expect := func() {
+			t.Helper()
+			expectDocs(t, docs, nodes...)
+			if err := checkDocs(replica, docs); err != nil {
+				t.Fatalf("after READONLY: %v", err)
+			}
+			queries.progress(t, 1)
+		}
+		r := &reshard{t: t, sim: s, nodes: all, source: nodes[0], target: nodes[1]}
+		r.setMigrating()
+		do(t, r.source, append(r.migrate(name(0)), "COPY")...) // as during any MIGRATE, both have the key
+		expect()
+		do(t, r.source, r.migrate(name(1))...)
+		do(t, r.source, "CLUSTER", "SETSLOT", "0", "STABLE") // returns the keys
+		expect()
 		r.setMigrating()
 		for i := range docs {
-			expectDocs(t, docs, nodes...)
-			do(t, r.source, r.migrate(name(i))...)
+			expect()
+			eventually(t, r.source, append(r.migrate(name(i)), "REPLACE")...)
 		}
 		for _, n := range []*Node{r.target, r.source} {
-			expectDocs(t, docs, nodes...)
+			expect()
 			eventually(t, n, "CLUSTER", "SETSLOT", "0", "NODE", idOf(t, r.target))
 		}
-		expectDocs(t, docs, nodes...)
+		expect()
 	})
 }
 
@@ -270,7 +289,10 @@ func TestSearchCursorWhileKeysMoveOneByOne(t *testing.T) {
 		}
 		do(t, r.source, all...)
 		for _, id := range cursors {
-			expectError(t, nodes[2], "TRYAGAIN", "FT.CURSOR", "READ", "idx", id, "COUNT", "2000")
+			v, err := nodes[2].Do("FT.CURSOR", "READ", "idx", id, "COUNT", "2000")
+			if err != nil || v.IsError() || len(v.Elems[0].Elems) != docs {
+				t.Fatalf("after the keys have moved, got %.100v, %v; want all remaining rows", v, err)
+			}
 		}
 
 		// Neither a query nor a definition waits for a shard that has failed and has no replica.
