@@ -317,6 +317,51 @@ func TestStartNeedsNoDamagedSegment(t *testing.T) {
 }
 
 // TestScrubDuringWrites uses a real directory, so that it covers direct I/O.
+// A store that loses files of its open log keeps the writes from before and after that, without a
+// scrub.
+func TestDeletedLogLosesNoWrite(t *testing.T) {
+	t.Parallel()
+	for _, deleted := range []string{"active segment", "previous segment", "directory"} {
+		for _, end := range []string{"crash", "close"} {
+			t.Run(deleted+", "+end, func(t *testing.T) {
+				t.Parallel()
+				o := filledStore(t)
+				s := openTest(t, "d", o)
+				written, all := 0, s.log.Segments()
+				for start := all[len(all)-1].Start; all[len(all)-1].Start == start; all = s.log.Segments() {
+					written++
+					mustSet(t, s, fmt.Sprint("key", written), strings.Repeat("v", 10<<10))
+				}
+				noError(t, s.log.Sync())
+				noError(t, o.FS.RemoveAll(map[string]string{
+					"active segment":   "d/log/" + all[len(all)-1].Name,
+					"previous segment": "d/log/" + all[len(all)-2].Name,
+					"directory":        "d/log",
+				}[deleted]))
+				noError(t, fsutil.SyncDir(o.FS, "d"))
+				if deleted != "directory" {
+					noError(t, fsutil.SyncDir(o.FS, "d/log"))
+				}
+				mustSet(t, s, "after", "v")
+				noError(t, s.log.Sync())
+				if end == "close" {
+					noError(t, s.Close())
+				}
+				poll.Until(t, "a restart finds all keys", func() bool {
+					crashed := o
+					crashed.FS = o.FS.(*vfs.MemFS).CrashClone(vfs.CrashCloneCfg{})
+					again, err := Open("d", crashed)
+					if err != nil {
+						return false
+					}
+					defer again.Close()
+					return again.DBCounts(again.DB(0)).Keys == int64(healthKeys+written+1)
+				})
+			})
+		}
+	}
+}
+
 func TestScrubDuringWrites(t *testing.T) {
 	t.Parallel()
 	o := testOptions(vfs.Default)

@@ -119,7 +119,7 @@ type Options struct {
 	// Now is the clock for Record.WallMillis and the age of segments; time.Now if nil.
 	Now func() time.Time
 	// OnReadError is called with the path of a segment that a reader has failed to open or read, or
-	// has found to be corrupt. It must not block.
+	// has found to be corrupt, or that has been deleted. It must not block.
 	OnReadError func(path string)
 	// Applied returns the offset before which the caller needs no record, all of which have been
 	// synced. If it is set, Open calls it after finding damage, and skips damage that affects no
@@ -508,6 +508,12 @@ func (l *Log) Close() error {
 }
 
 func (l *Log) close() error {
+	var sealErr error
+	if !l.o.ReadOnly {
+		if active, missing := l.checkActive(); missing {
+			sealErr = l.Seal(active) // Open needs the newest segment
+		}
+	}
 	l.mu.Lock()
 	l.closed = true
 	l.mu.Unlock()
@@ -528,7 +534,7 @@ func (l *Log) close() error {
 	}
 	l.waiters.close(l.Stable())
 	l.followers.close(l.Written())
-	return errors.Join(err, l.closeFiles())
+	return errors.Join(sealErr, err, l.closeFiles())
 }
 
 func (l *Log) closeFiles() error {

@@ -202,7 +202,7 @@ func (l *Log) runSyncer() {
 	tick := time.NewTicker(l.o.SyncInterval)
 	defer tick.Stop()
 	var progress syncProgress
-	for {
+	for ticks := 0; ; {
 		ticked := false
 		select {
 		case <-l.quit:
@@ -220,6 +220,10 @@ func (l *Log) runSyncer() {
 			if err := l.sync(); err == nil {
 				l.callWaiters()
 			}
+		}
+		if ticked {
+			l.checkSegments(ticks)
+			ticks++
 		}
 	}
 }
