@@ -243,6 +243,7 @@ func (s *Stream) Delete(ids []StreamID) (deleted int, err error) {
 type deletion struct {
 	s                                    *Stream
 	anyDeleted, firstDeleted, topDeleted bool
+	minID                                *StreamID // of a trim by ID, or nil
 }
 
 // delete deletes the entry with the given ID and reports whether it existed.
@@ -256,7 +257,7 @@ func (d *deletion) delete(id StreamID) (ok bool, err error) {
 	if err := s.drop(sub, len(value)); err != nil {
 		return false, err
 	}
-	if err := s.removeFromNode(id, keys.SubBytes(sub, value)); err != nil {
+	if err := s.removeFromNode(id, keys.SubBytes(sub, value), d.minID); err != nil {
 		return false, err
 	}
 	s.invalidateReadAheads(id, id)

@@ -174,8 +174,11 @@ func (s *Stream) takeNode(from, to StreamID, reverse bool) (streamNode, error) {
 	return n, err
 }
 
-// removeFromNode accounts for the deletion of an entry whose sub-key size was stored.
-func (s *Stream) removeFromNode(id StreamID, stored uint64) error {
+// removeFromNode accounts for the deletion of an entry whose sub-key size was stored. It removes
+// a node that becomes empty, with an exception that Redis makes too: a trim to minID, unless that
+// is nil, keeps the first node if the last ID that was added to it is not below minID.
+func (s *Stream) removeFromNode(id StreamID, stored uint64, minID *StreamID) error {
+	keepsFirst := func(n *streamNode) bool { return minID != nil && n.last.Compare(*minID) >= 0 }
 	remove := func(n *streamNode) {
 		n.live--
 		n.deleted++
@@ -185,12 +188,12 @@ func (s *Stream) removeFromNode(id StreamID, stored uint64) error {
 	case s.nodes == 0:
 		return errStream
 	case id.Compare(s.tail.first) >= 0:
-		if remove(&s.tail); s.tail.live == 0 {
+		if remove(&s.tail); s.tail.live == 0 && (s.nodes > 1 || !keepsFirst(&s.tail)) {
 			return s.dropTail()
 		}
 		return nil
 	case s.nodes > 1 && id.Compare(s.head.last) <= 0:
-		if remove(&s.head); s.head.live == 0 {
+		if remove(&s.head); s.head.live == 0 && !keepsFirst(&s.head) {
 			return s.dropHead()
 		}
 		return nil

@@ -186,6 +186,9 @@ func (s *Stream) trimReferenced(trim Trim) (removed uint64, err error) {
 	if err != nil {
 		return 0, err
 	}
+	if err := s.trimEmptyNode(trim); err != nil {
+		return 0, err
+	}
 	limit := s.rec.Count
 	to := s.top
 	if trim.ByID {
@@ -206,6 +209,9 @@ func (s *Stream) trimReferenced(trim Trim) (removed uint64, err error) {
 		return 0, err
 	}
 	d, from, maxDeleted := deletion{s: s}, s.first, s.maxDeleted
+	if trim.ByID {
+		d.minID = &trim.MinID
+	}
 	for removed < limit && from.Compare(to) <= 0 {
 		end := to
 		if trim.Limit > 0 { // as in Redis, trim a node only if all of it fits in the limit
@@ -229,6 +235,22 @@ func (s *Stream) trimReferenced(trim Trim) (removed uint64, err error) {
 	}
 	s.maxDeleted = maxDeleted // only deletions by ID advance it
 	return removed, d.end()
+}
+
+// trimEmptyNode removes the first node if an earlier trim has left it empty, and trim covers it.
+func (s *Stream) trimEmptyNode(trim Trim) error {
+	first, drop := &s.tail, s.dropTail
+	if s.nodes > 1 {
+		first, drop = &s.head, s.dropHead
+	}
+	covered := s.rec.Count > trim.MaxLen
+	if trim.ByID {
+		covered = first.last.Compare(trim.MinID) < 0
+	}
+	if s.nodes == 0 || first.live > 0 || !covered {
+		return nil
+	}
+	return drop()
 }
 
 // trimUnreferenced deletes the nodes that precede both to and the first pending entry, without

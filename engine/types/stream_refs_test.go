@@ -44,3 +44,33 @@ func TestTrimReferenced(t *testing.T) {
 		h.must(h.t.Commit())
 	}
 }
+
+// A trim by ID keeps an emptied node whose deleted last entry it does not cover, until a later trim
+// does. The expected counts are those of Redis 8.8.
+func TestTrimKeepsEmptyNodeAsRedis(t *testing.T) {
+	t.Parallel()
+	packing := engine.DefaultPacking()
+	packing.StreamNodeEntries = 3
+	for _, references := range []References{KeepReferences, DropReferences, OnlyAcknowledged} {
+		for _, nodes := range []uint64{1, 2} {
+			h := newStreamTest(t, packing)
+			h.begin()
+			for i := range 3 * nodes {
+				h.add(StreamID{1 + i, 0}, "f", "v")
+			}
+			g, err := h.s.CreateGroup([]byte("g"), StreamID{8, 0}, 8)
+			h.must(err)
+			h.must(g.Save())
+			h.must(h.s.DeleteReferenced([]StreamID{{3, 0}}, KeepReferences, func(Outcome) {}))
+			for i := range uint64(2) {
+				_, err := h.s.Trim(Trim{ByID: true, MinID: StreamID{3 + i, 0}, References: references})
+				h.must(err)
+				if got := h.s.NodeCount(); got != nodes-i {
+					t.Errorf("references %d, trim to %d: got %d nodes, want %d", references, 3+i, got, nodes-i)
+				}
+			}
+			h.t.EndCommand()
+			h.must(h.t.Commit())
+		}
+	}
+}
