@@ -2,7 +2,6 @@ package engine
 
 import (
 	"bytes"
-	"math/rand/v2"
 	"slices"
 	"sync"
 
@@ -142,6 +141,8 @@ type metaIter struct {
 	it  writeset.MergedIter
 	p   keys.Parsed
 	err error
+	// endHash is the hash at which the iteration of a slot ends, or 0 if there is none.
+	endHash uint32
 	// saves is the record cache's save count when the Pebble iterator was opened.
 	saves    uint64
 	arena    arena.Arena
@@ -257,6 +258,9 @@ func (w *metaIter) accept(ok bool) bool {
 		if w.it.FromStore() {
 			w.found++
 		}
+		if w.endHash != 0 && p.Hash >= w.endHash {
+			return false
+		}
 		if p.DB == w.db {
 			w.p = p
 			return true
@@ -317,50 +321,6 @@ func (w *metaIter) close() {
 	if err := w.it.Close(); err != nil && w.err == nil {
 		w.err = err
 	}
-}
-
-// randomTries limits the number of random probes that RandomKey makes before it falls back to a
-// scan.
-const randomTries = 100
-
-// RandomKey returns a near-uniformly chosen live key of db.
-func (s *Store) RandomKey(t *Txn, db uint8) (name []byte, ok bool, err error) {
-	s.closeMu.RLock()
-	defer s.closeMu.RUnlock()
-	if s.closed.Load() {
-		return nil, false, ErrClosed
-	}
-	now := s.beginRead(t)
-	w := &metaIter{s: s, t: t, db: db}
-	defer w.close()
-	for range randomTries {
-		slot, found := s.counters.RandomSlot(db, t.pendingChanges(), t != nil && t.set.Flushed())
-		if !found {
-			return nil, false, nil
-		}
-		if !w.seek(slot, rand.Uint32()) && (w.err != nil || !w.seek(slot, 0)) {
-			if w.err != nil {
-				return nil, false, w.err
-			}
-			continue
-		}
-		if _, live := w.record(now); live {
-			return append([]byte(nil), w.p.Name...), true, nil
-		}
-		if w.err != nil {
-			return nil, false, w.err
-		}
-	}
-	// Nearly all keys are expired: take the first live one.
-	for slot := range uint16(keys.Slots) {
-		if names := w.names(slot, 1, now); len(names) > 0 {
-			return names[0], true, nil
-		}
-		if w.err != nil {
-			return nil, false, w.err
-		}
-	}
-	return nil, false, nil
 }
 
 // KeysInSlot returns up to n live keys of database 0 in a slot.

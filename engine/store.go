@@ -18,6 +18,7 @@ import (
 	"github.com/cairndb/cairn/engine/internal/dbtable"
 	"github.com/cairndb/cairn/engine/internal/derived"
 	"github.com/cairndb/cairn/engine/internal/diskwatch"
+	"github.com/cairndb/cairn/engine/internal/draw"
 	"github.com/cairndb/cairn/engine/internal/fieldkeys"
 	"github.com/cairndb/cairn/engine/internal/idle"
 	"github.com/cairndb/cairn/engine/internal/lsm"
@@ -43,6 +44,7 @@ type Store struct {
 	tables    *tables.Set
 	fetchers  fetcherPool
 	idleScans idleScans
+	profiles  draw.Profiles
 
 	packing  atomic.Pointer[Packing]
 	derived  derived.Cache

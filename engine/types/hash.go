@@ -363,7 +363,15 @@ func (h *Hash) walkExpiries(before int64, fn func(at int64, field []byte) bool) 
 
 // Each calls fn for each field until fn returns false. The slices are valid only during the call,
 // and fn must not write to the transaction.
-func (h *Hash) Each(fn func(field, value []byte) bool) error { return h.walk(0, fn) }
+func (h *Hash) Each(fn func(field, value []byte) bool) error {
+	if !h.spread() {
+		checkExpiry := h.mayHaveExpired()
+		return eachPacked(h.packed, func(field []byte, f *storedField) bool {
+			return checkExpiry && h.expired(f.expireAt) || fn(field, f.value)
+		})
+	}
+	return h.walkSpread(nil, func(sub []byte, f *storedField) bool { return fn(sub[setHashLen:], f.value) })
+}
 
 // EachWithExpiry is like Each, but also passes the field's expiry in Unix milliseconds, or 0 if it
 // has none.
@@ -374,17 +382,6 @@ func (h *Hash) EachWithExpiry(fn func(field, value []byte, at int64) bool) error
 		})
 	}
 	return h.walkSpread(nil, func(sub []byte, f *storedField) bool { return fn(sub[setHashLen:], f.value, f.expireAt) })
-}
-
-// walk is like Each, but starts at the given field hash if h is spread.
-func (h *Hash) walk(hash uint32, fn func(field, value []byte) bool) error {
-	if !h.spread() {
-		checkExpiry := h.mayHaveExpired()
-		return eachPacked(h.packed, func(field []byte, f *storedField) bool {
-			return checkExpiry && h.expired(f.expireAt) || fn(field, f.value)
-		})
-	}
-	return h.walkSpread(hashKeyOf(hash), func(sub []byte, f *storedField) bool { return fn(sub[setHashLen:], f.value) })
 }
 
 // walkSpread calls fn with the key "hash(4) field" of each unexpired field of a spread hash,

@@ -3,11 +3,8 @@ package types
 import (
 	"bytes"
 	"cmp"
-	"encoding/binary"
-	"fmt"
 	"math"
 	"math/big"
-	"math/rand/v2"
 
 	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/engine/keys"
@@ -217,142 +214,6 @@ func (h *Hash) expireSpread(limit int, expired func(field []byte)) (n int, err e
 	}
 	h.rec.FieldExpireAt, h.staleExpiry = next, false
 	return len(all), nil
-}
-
-// RandomField returns a random unexpired field, or nil if there is none.
-func (h *Hash) RandomField() (field []byte, err error) {
-	if h.spread() && h.rec.Count > maxUniformLen {
-		for field = takeSample(h.txn, h.key.Slot, h.rec.ID); field != nil; field = takeSample(h.txn, h.key.Slot, h.rec.ID) {
-			if _, live, err := h.Get(field); live || err != nil {
-				return field, err
-			}
-		}
-		if field, err = h.sampleField(); err != nil {
-			return nil, err
-		}
-		if _, live, err := h.Get(field); live || err != nil {
-			return field, err
-		}
-	}
-	field = nil
-	err = h.Random(1, func(f, _ []byte) bool {
-		field = append(make([]byte, 0, len(f)), f...)
-		return false
-	})
-	return field, err
-}
-
-// sampleField returns a random field of a spread hash, which may have expired, and caches its
-// neighbours.
-func (h *Hash) sampleField() ([]byte, error) {
-	window := newNeighbours()
-	// Wrap around at the end of the hash space.
-	for _, from := range [...]uint32{rand.Uint32(), 0} {
-		r := engine.SubRange{From: binary.BigEndian.AppendUint32([]byte{hashField}, from), To: []byte{hashField + 1}, KeysOnly: true}
-		err := h.txn.WalkSub(h.key.Slot, h.rec.ID, r, false, func(sub, _ []byte) bool {
-			return len(sub) >= fieldPrefix && window.add(sub[fieldPrefix:])
-		})
-		if err != nil {
-			return nil, err
-		}
-		if window.full() {
-			return cacheSamples(h.txn, h.key.Slot, h.rec.ID, window.names), nil
-		}
-	}
-	return nil, errFewFields
-}
-
-// Random calls fn n times, or until it returns false, with unexpired fields sampled with
-// replacement. It does not call fn if there are no such fields.
-func (h *Hash) Random(n int64, fn func(field, value []byte) bool) error {
-	if !h.spread() {
-		var live [][2][]byte
-		err := h.Each(func(field, value []byte) bool {
-			live = append(live, [2][]byte{field, value})
-			return true
-		})
-		for i := int64(0); i < n && err == nil && len(live) > 0; i++ {
-			f := live[rand.IntN(len(live))]
-			if !fn(f[0], f[1]) {
-				break
-			}
-		}
-		return err
-	}
-	live, err := h.Live()
-	more := live > 0
-	for ; n > 0 && more && err == nil; n-- {
-		err = h.randomField(live, func(field, value []byte) { more = fn(field, value) })
-	}
-	return err
-}
-
-// randomField calls fn with a random unexpired field of a spread hash. live is the number of
-// unexpired fields.
-func (h *Hash) randomField(live int64, fn func(field, value []byte)) error {
-	from, skip := uint32(0), rand.Int64N(live)
-	if live > maxUniformLen {
-		from, skip = rand.Uint32(), rand.Int64N(sampleWindow)
-	}
-	for range 2 { // wrap around at the end of the hash space
-		picked := false
-		err := h.walk(from, func(field, value []byte) bool {
-			if picked = skip == 0; picked {
-				fn(field, value)
-			}
-			skip--
-			return !picked
-		})
-		if picked || err != nil {
-			return err
-		}
-		from = 0
-	}
-	return errFewFields
-}
-
-var errFewFields = fmt.Errorf("%w: hash has fewer fields than its header records", engine.ErrCorrupt)
-
-// Sample calls fn for n distinct random fields. live must be the result of Live.
-func (h *Hash) Sample(n, live int64, fn func(field, value []byte)) error {
-	if !h.spread() || live <= maxUniformLen || 3*n > live {
-		return h.Each(func(field, value []byte) bool {
-			if rand.Int64N(max(live, 1)) < n {
-				fn(field, value)
-				n--
-			}
-			live--
-			return n > 0
-		})
-	}
-	if err := h.txn.Charge(int(n) * ElementOverhead); err != nil {
-		return err
-	}
-	seen := make(map[string]struct{})
-	take := func(field, value []byte) {
-		if _, duplicate := seen[string(field)]; !duplicate {
-			seen[string(field)] = struct{}{}
-			fn(field, value)
-		}
-	}
-	// Fields in dense regions of the hash space are rarely selected. After too many attempts, take
-	// the remaining ones sequentially.
-	for tries := 10*n + 1000; int64(len(seen)) < n && tries > 0; tries-- {
-		if err := h.randomField(live, take); err != nil {
-			return err
-		}
-	}
-	if int64(len(seen)) == n {
-		return nil
-	}
-	err := h.Each(func(field, value []byte) bool {
-		take(field, value)
-		return int64(len(seen)) < n
-	})
-	if err == nil && int64(len(seen)) < n {
-		err = errFewFields
-	}
-	return err
 }
 
 // shouldRewrite reports whether to delete n of the fields by rewriting the hash.

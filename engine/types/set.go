@@ -20,12 +20,11 @@ import (
 //	state    form(1), the encoding that Redis would use: 0 hash table, 1 listpack, 2 intset
 //	         after the first removal: removed(uvarint) position(4) entries
 //
-// The entries in the state are prefetched members: SPOP draws several members at once and stores
-// those that it has not returned yet. They still belong to the set and are included in Count, but
-// have no sub-key, so most SPOPs touch only the meta record. The next batch is drawn starting at
-// the hash in position, where the previous one ended, so popping never scans its own tombstones. A
-// position of 0 means that nothing has been drawn; the first batch starts at a random member.
-// removed counts the sub-keys deleted under this ID.
+// removed counts the sub-keys deleted under this ID. Only the SPOP of earlier releases sets
+// position or adds entries. It took members in hash order, up to the hash in position, so the
+// hashes of the others may be uneven unless position is 0. The entries are prefetched members,
+// which it had taken but not yet returned. They belong to the set and are included in Count, but
+// have no sub-key.
 //
 // A set with expiring members is stored as a hash; see set_timed.go.
 //
@@ -77,8 +76,8 @@ type Set struct {
 	prefetched    []byte // encoded as entries
 	numPrefetched int
 
-	// Buffers for subKey, state and draw.
-	sub, stateBuf, drawn []byte
+	// Buffers for subKey and state.
+	sub, stateBuf []byte
 }
 
 // OpenSet returns the set at k, or ErrWrongType if k holds another type.
@@ -92,12 +91,12 @@ func (s *Set) Open(t *engine.Txn, k engine.Key) (err error) {
 	if err := saveBeforeReuse(t, s.inserted); err != nil {
 		return err
 	}
-	memory, sub, stateBuf, drawn := s.memory, s.sub, s.stateBuf, s.drawn
+	memory, sub, stateBuf := s.memory, s.sub, s.stateBuf
 	if s.owned && s.packed != nil {
 		memory = s.packed
 	}
 	*s = Set{} // a literal with fields would be built in a temporary and copied
-	s.txn, s.key, s.memory, s.sub, s.stateBuf, s.drawn = t, k, memory, sub, stateBuf, drawn
+	s.txn, s.key, s.memory, s.sub, s.stateBuf = t, k, memory, sub, stateBuf
 	if s.found, err = readInto(t, k, keys.TypeSet, &s.rec); s.found {
 		err = s.decode(t.Packing())
 	}

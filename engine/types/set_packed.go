@@ -2,7 +2,6 @@ package types
 
 import (
 	"encoding/binary"
-	"math/rand/v2"
 	"slices"
 	"strconv"
 )
@@ -178,21 +177,23 @@ func (p packedSet) toList() packedSet {
 
 // split calls emit for n random members of p and returns a copy of p without them.
 func (p packedSet) split(n int, emit func(member []byte)) packedSet {
-	rest, left := append(make(packedSet, 0, len(p)), p[0]), p.len()
+	popped := make([]bool, p.len())
+	sampleIndexes(len(popped), int64(n), true, func(i int) bool {
+		emit(p.at(i))
+		popped[i] = true
+		return true
+	})
+	rest := append(make(packedSet, 0, len(p)), p[0])
 	at := 1
 	p.each(func(member []byte) bool {
 		size := entryLen(len(member))
 		if !p.isList() {
 			size = p.width()
 		}
-		if rand.IntN(left) < n {
-			emit(member)
-			n--
-		} else {
+		if !popped[0] {
 			rest = append(rest, p[at:at+size]...)
 		}
-		at += size
-		left--
+		at, popped = at+size, popped[1:]
 		return true
 	})
 	return rest

@@ -178,6 +178,11 @@ func TestSetAgainstModel(t *testing.T) {
 					t.Fatalf("%d members remain, want %d", len(m.models[i]), want)
 				}
 			},
+			"prefetch": func(t *rapid.T) {
+				if set := m.open(t, pick()); set.spread() && set.numPrefetched == 0 {
+					ok(set.takeInHashOrder(1, 0, rapid.IntRange(1, 16).Draw(t, "n")))
+				}
+			},
 			"random": func(t *rapid.T) {
 				i := pick()
 				set := m.open(t, i)

@@ -279,7 +279,7 @@ func TestFirstExpiryOfALargeSet(t *testing.T) {
 		}
 	}
 	update(func(set *Set) error { _, err := set.Add(all); return err })
-	update(func(set *Set) error { return set.Pop(3, func([]byte) {}) }) // leaves some members prefetched
+	update(func(set *Set) error { return set.takeInHashOrder(1<<31, 3, 13) })
 	update(func(set *Set) error {
 		soon := c.ms.Load() + 1000
 		changed := 0

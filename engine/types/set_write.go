@@ -3,6 +3,7 @@ package types
 import (
 	"cmp"
 	"encoding/binary"
+	"slices"
 
 	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/engine/keys"
@@ -354,8 +355,7 @@ func (s *Set) remove(member []byte) (bool, error) {
 
 // removePrefetched removes a prefetched member from the set.
 func (s *Set) removePrefetched(at, size int) {
-	s.drawn = append(append(s.drawn[:0], s.prefetched[:at]...), s.prefetched[at+size:]...)
-	s.prefetched = s.drawn
+	s.prefetched = slices.Concat(s.prefetched[:at], s.prefetched[at+size:])
 	s.numPrefetched--
 	s.rec.Count--
 }

@@ -52,6 +52,7 @@ var ranks = map[string]int{
 	"engine/internal/lsm":           22,
 	"engine/internal/arena":         10,
 	"engine/internal/derived":       10,
+	"engine/internal/draw":          20,
 	"engine/internal/counters":      20,
 	"engine/internal/writeset":      22,
 	"engine/search/vector":          0,

@@ -84,7 +84,7 @@ func TestSearchesSeePendingChanges(t *testing.T) {
 	picked := func(pending *Changes, cleared bool) []uint16 {
 		seen := map[uint16]bool{}
 		for range 200 {
-			slot, _ := c.RandomSlot(0, pending, cleared)
+			slot, _ := c.RandomSlot(0, pending, cleared, nil)
 			seen[slot] = true
 		}
 		return slices.Sorted(maps.Keys(seen))
@@ -95,7 +95,7 @@ func TestSearchesSeePendingChanges(t *testing.T) {
 	if pending.Reset(); len(pending.Slots()) != 0 {
 		t.Error("Reset left changes")
 	}
-	if slot, ok := c.RandomSlot(0, &pending, true); ok {
+	if slot, count := c.RandomSlot(0, &pending, true, nil); count > 0 {
 		t.Errorf("got slot %d after a FLUSHALL", slot)
 	}
 }

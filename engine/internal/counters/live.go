@@ -69,5 +69,6 @@ func (c *Table) RandomLiveSlot(live *[256]bool, expiring bool) (slot uint16, ok 
 	if total == 0 {
 		return 0, false
 	}
-	return c.RandomSlot(uint8(chosen), nil, false)
+	slot, count := c.RandomSlot(uint8(chosen), nil, false, nil)
+	return slot, count > 0
 }

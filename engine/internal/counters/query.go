@@ -100,47 +100,56 @@ func (c *Table) NextSlot(db uint8, slot, last int, pending *Changes) int {
 	return min(slot, last+1)
 }
 
-// RandomSlot picks a random slot, weighted by its number of keys in a database. pending holds
-// uncommitted changes, or is nil. If cleared is set, only these changes count. ok is false if the
-// database is empty.
-func (c *Table) RandomSlot(db uint8, pending *Changes, cleared bool) (slot uint16, ok bool) {
+// RandomSlot picks a random slot, weighted by its number of keys in a database, and returns that
+// number, or 0 if there are no keys. pending holds uncommitted changes, or is nil. If cleared is
+// set, only these changes count. skip, if not nil, selects slots to disregard.
+func (c *Table) RandomSlot(db uint8, pending *Changes, cleared bool, skip func(slot uint16) bool) (slot uint16, count int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	var total Counts
-	if !cleared {
-		total = c.dbs[db]
-	}
 	changed := pending != nil && (len(pending.list) > 0 || cleared)
-	if changed {
-		pending.AddTo(&total, db)
+	countOf := func(slot uint16) int64 {
+		var n Counts
+		if skip != nil && skip(slot) {
+			return 0
+		}
+		if !cleared {
+			n = c.of(slot, db)
+		}
+		if changed {
+			pending.Peek(slot).addTo(&n, db)
+		}
+		return max(n.Keys, 0)
+	}
+	var total Counts
+	if skip != nil {
+		for slot := range uint16(keys.Slots) {
+			total.Keys += countOf(slot)
+		}
+	} else {
+		if !cleared {
+			total = c.dbs[db]
+		}
+		if changed {
+			pending.AddTo(&total, db)
+		}
 	}
 	if total.Keys <= 0 {
-		return 0, false
+		return 0, 0
 	}
 	r := rand.Int64N(total.Keys)
-	for i := 0; i < keys.Slots; i++ {
-		if i%slotBlock == 0 && !changed {
+	for i := 0; i < keys.Slots && r >= 0; i++ {
+		if i%slotBlock == 0 && !changed && skip == nil {
 			if n := c.keysIn[db][i/slotBlock]; r >= n {
 				r -= n
 				i += slotBlock - 1
 				continue
 			}
 		}
-		var n Counts
-		if !cleared {
-			n = c.of(uint16(i), db)
-		}
-		if changed {
-			pending.Peek(uint16(i)).addTo(&n, db)
-		}
-		if n.Keys > 0 {
-			slot, ok = uint16(i), true
-			if r -= n.Keys; r < 0 {
-				break
-			}
+		if n := countOf(uint16(i)); n > 0 {
+			slot, count, r = uint16(i), n, r-n
 		}
 	}
-	return slot, ok
+	return slot, count
 }
 
 // Verify returns an error if the key counts of the blocks of slots differ from those of the slots.

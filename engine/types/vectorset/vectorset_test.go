@@ -139,7 +139,7 @@ func TestCopyFollowsWritesAndRollbacks(t *testing.T) {
 
 func TestSample(t *testing.T) {
 	t.Parallel()
-	for _, size := range []int{1, 5, smallSample + 1} {
+	for _, size := range []int{1, 5, 129} {
 		_, s := written(t, add(Config{Binary, 1, 0, DefaultM}, size, false))
 		for _, n := range []int{1, size, 3*size + 1} {
 			for _, distinct := range []bool{false, true} {

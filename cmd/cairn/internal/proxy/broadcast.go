@@ -147,14 +147,30 @@ func (s *session) functionStats(_ *route, args [][]byte) error {
 	return err
 }
 
+// randomKey asks each shard for a key, and picks one in proportion to the sizes of the shards.
 func (s *session) randomKey(_ *route, args [][]byte) error {
-	replies, err := s.askAll(args)
+	var found, sizes []value
+	err := s.withConfirmedView(func(v *view) (err error) {
+		if found, err = s.gather(s.scatter(v.primaries(), args)); err != nil {
+			return err
+		}
+		if sizes, err = s.gather(s.scatter(v.primaries(), [][]byte{[]byte("DBSIZE")})); err != nil {
+			return err
+		}
+		return s.confirm(v)
+	})
 	if err != nil {
 		return err
 	}
-	reply := replies[0]
-	if found := slices.DeleteFunc(replies, func(v value) bool { return len(firstLine(v)) == len(v) }); len(found) > 0 {
-		reply = found[rand.N(len(found))]
+	reply, total := found[0], int64(0)
+	for i, key := range found {
+		if isNull := len(firstLine(key)) == len(key); isNull {
+			continue
+		}
+		size := max(sizes[i].int(), 1) // the key may have been deleted since
+		if total += size; rand.N(total) < size {
+			reply = key
+		}
 	}
 	s.out.Write(reply)
 	return nil

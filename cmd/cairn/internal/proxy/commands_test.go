@@ -47,13 +47,29 @@ func TestCluster(t *testing.T) {
 		"namespace": testNamespace, "namespace events": testNamespaceEvents, "split transactions": testSplitTransactions,
 		"concurrent logins": testConcurrentLogins, "unconfirmed subscriptions": testUnconfirmedSubscriptions,
 		"unread subscriptions": testUnreadSubscriptions, "denied writes": testDeniedWrites, "foreign flush": testForeignFlush,
-		"recalled batch": testRecalledBatch, "several proxies": testSeveralProxies,
+		"recalled batch": testRecalledBatch, "several proxies": testSeveralProxies, "random key": testRandomKey,
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := fixture{nodes, startProxy(t, nodes[0].Addr(), smallMemory)}
 			connect(t, f.addr).play("FLUSHALL => OK")
 			test(t, f)
 		})
+	}
+}
+
+// One shard has a single key, and another has 49. In 500 draws, that key is due 10 times.
+func testRandomKey(t *testing.T, f fixture) {
+	c := connect(t, f.addr)
+	c.play("SET a v => OK")
+	for i := range 49 {
+		c.play(fmt.Sprintf("SET {b}%d v => OK", i))
+	}
+	counts := map[string]int{}
+	for range 500 {
+		counts[c.do("RANDOMKEY")]++
+	}
+	if counts["a"] > 40 || len(counts) < 45 {
+		t.Errorf("got %v, want all keys about equally often", counts)
 	}
 }
 

@@ -138,19 +138,12 @@ func scan(c *command.Ctx) {
 	WriteScanReply(c, strconv.FormatUint(next, 10), found)
 }
 
-// randomTries is how many times RANDOMKEY retries if it draws a key from a slot that has been
-// migrated away. In the short time until such keys are dropped, a node with few other keys may
-// reply that it has no keys.
-const randomTries = 100
-
 func randomkey(c *command.Ctx) {
-	left := c.Node.PendingDropFilter()
-	name, found, err := c.Node.Store.RandomKey(c.Txn, c.Node.Store.DB(c.DB))
-	for try := 0; err == nil && found && left(name); try++ {
-		if found = try < randomTries; found {
-			name, found, err = c.Node.Store.RandomKey(c.Txn, c.Node.Store.DB(c.DB))
-		}
+	var migrated func(slot uint16) bool // slots that have left, but whose keys are still stored
+	if left := c.Node.View().PendingDrop(); left != nil {
+		migrated = left.Has
 	}
+	name, found, err := c.Node.Store.RandomKeyExcept(c.Txn, c.Node.Store.DB(c.DB), migrated)
 	switch {
 	case err != nil:
 		c.Fail(err)
