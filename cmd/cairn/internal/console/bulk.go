@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/cli/human"
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/loss"
 	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/export"
 	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/export/record"
 	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/keytool"
@@ -23,6 +24,9 @@ func (c *Console) describeMatches(ctx context.Context, s *session, want jobReque
 		return "", false, err
 	}
 	var b strings.Builder
+	if err := checkDenied(want.losses(func(line string) { b.WriteString(line + "\n\n") }), want.Kind, u.Denied); err != nil {
+		return "", false, err
+	}
 	fmt.Fprintf(&b, "Pattern   %s\nDatabase  %d\nMatches   ", human.Word(pattern), want.DB)
 	if !u.Exact {
 		b.WriteString("about ")
@@ -37,6 +41,14 @@ func (c *Console) describeMatches(ctx context.Context, s *session, want jobReque
 		label = ""
 	}
 	return b.String(), u.Exact && u.Root.Keys == 0, nil
+}
+
+// checkDenied checks that a job has the permission for all matching keys.
+func checkDenied(losses *loss.Policy, verb string, denied int64) error {
+	if denied == 0 {
+		return nil
+	}
+	return losses.Check(loss.Partial, "this user may not %s %s that the pattern matches", verb, keytool.Keys(denied))
 }
 
 func (c *Console) planDelete(ctx context.Context, s *session, want jobRequest) (*job, error) {
@@ -66,13 +78,13 @@ func (c *Console) planDelete(ctx context.Context, s *session, want jobRequest) (
 			DB: want.DB, Match: pattern, Rate: keytool.DefaultRate, DeleteRate: keytool.DefaultDeleteRate, Progress: j.progress,
 		})
 		j.logf("Deleted %s, %s.", human.Count(int(deleted.Keys), "key", "keys"), human.Bytes(deleted.Bytes))
-		if deleted.Denied > 0 {
-			j.logf("Kept %s that this user may not delete.", human.Count(int(deleted.Denied), "matching key", "matching keys"))
-		}
 		for _, warning := range deleted.Warnings {
 			j.log(warning)
 		}
-		return err
+		if err != nil {
+			return err
+		}
+		return checkDenied(want.losses(j.logLoss), want.Kind, deleted.Denied) // the plan may have sampled
 	}}, nil
 }
 
@@ -96,7 +108,7 @@ func (c *Console) planExport(ctx context.Context, s *session, want jobRequest) (
 	if err != nil {
 		return nil, err
 	}
-	name := "cairn-export-" + time.Now().Format("2006-01-02-150405") + "." + want.Format
+	name := "cairn-export-" + time.Now().In(time.FixedZone("", 60*want.UTCOffset)).Format("2006-01-02-150405") + "." + want.Format
 	state := jobState{Title: "Export the keys that match " + human.Word(pattern), Plan: plan + "\nFile      " + name, Idle: none, File: name}
 	return &job{jobState: state, download: make(chan *io.PipeReader), run: func(ctx context.Context, j *job) error {
 		from, to := io.Pipe()
@@ -109,7 +121,7 @@ func (c *Console) planExport(ctx context.Context, s *session, want jobRequest) (
 		}
 		defer context.AfterFunc(ctx, func() { _ = to.CloseWithError(ctx.Err()) })()
 		result, err := export.Live(ctx, c.endpoint(s), export.Options{
-			Match: pattern, Databases: []int{want.DB}, Format: format, Logf: j.logf,
+			Match: pattern, Databases: []int{want.DB}, Format: format, Logf: j.logf, Losses: want.losses(j.logLoss),
 			Scanned: func(_ int, examined, total int64) { j.progress(examined, total) },
 		}, to)
 		_ = to.CloseWithError(err)

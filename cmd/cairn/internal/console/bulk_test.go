@@ -90,10 +90,19 @@ func TestRestrictedUser(t *testing.T) {
 	}
 
 	v.rejects("plan", m{"kind": "delete", "pattern": ""}, "empty")
-	if plan := v.start(m{"kind": "delete", "pattern": "*"}); !strings.Contains(plan.Warning, "ALL keys") {
+	for _, kind := range []string{"delete", "export"} {
+		var refusal struct{ Error, Option string }
+		if v.send(http.MethodPost, "plan", nil, m{"kind": kind, "format": "jsonl", "pattern": "*"}, &refusal); refusal.Option != "--partial" {
+			t.Errorf("%s of keys that the user may not access: got %+v, want a refusal", kind, refusal)
+		}
+	}
+	if plan := v.start(m{"kind": "delete", "pattern": "*", "accept": []string{"--partial"}}); !strings.Contains(plan.Warning, "ALL keys") {
 		t.Errorf("no warning: %+v", plan)
 	}
 	v.await(done)
+	if job := mustPost[clusterView](v, "state", m{}).Jobs[0]; !job.Incomplete {
+		t.Errorf("got %+v, want an incomplete result", job)
+	}
 	root.expect("EXISTS own:1 own:2", "(integer) 0")
 	root.expect("EXISTS shared:1 hidden:1", "(integer) 2")
 	v.rejects("edit", v.loadForEdit("string", "shared:1", ""), "NOPERM")
