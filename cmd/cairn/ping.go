@@ -18,13 +18,15 @@ type pingCmd struct {
 	InStep       bool          `help:"Also require that the node is ready for clients."`
 	SafeToStop   bool          `help:"Also require that the cluster stays available without this node."`
 	Wait         time.Duration `help:"Retry for up to this long before failing."`
-	passwordFlag `embed:"" set:"password_help=For --in-step and --safe-to-stop: the nodes' password."`
+	NoAuth       bool          `help:"Ignore any password, as a liveness probe should."`
+	passwordFlag `embed:"" set:"password_help=Also require that the node accepts this password."`
 }
 
 // Help is shown by "cairn ping --help".
 func (pingCmd) Help() string {
 	return `Check one node, for the probes of supervisors and containers. Exit code 0 means that the node answers requests;
-1 that it is down, still replaying its log, or stalled. This needs no password.
+1 that it is down, still replaying its log, or stalled. This needs no password. If one is given, also in
+CAIRN_PASSWORD or a URL, the node must accept it.
 
 --in-step also fails for a replica that is not in sync, for a restarted voter that grants no leases yet, and for an
 empty node that has not joined the cluster behind its cluster-seeds.
@@ -43,6 +45,9 @@ func (c *pingCmd) Run(out *output, access *accessFlags) error {
 		return exitError{exitFailure, err} // a probe fails with 1, whatever the cause
 	}
 	c.Addr, settings.Pin = addr, nil // a probe reports on whichever node has the address
+	if c.NoAuth {
+		settings.Password, settings.Source = "", nil
+	}
 	deadline := time.Now().Add(c.Wait)
 	for {
 		answer, err := c.check(settings)
@@ -75,7 +80,8 @@ func (c *pingCmd) check(access wire.Access) (string, error) {
 	return answer, err
 }
 
-// ping returns the node's reply to PING, or an error if the node is not processing requests.
+// ping returns the node's reply to PING, or an error if the node is not processing requests or
+// rejects the password.
 func (c *pingCmd) ping(ctx context.Context, access wire.Access) (string, error) {
 	conn, err := access.Dial(ctx, c.Addr)
 	if err != nil {
@@ -83,6 +89,11 @@ func (c *pingCmd) ping(ctx context.Context, access wire.Access) (string, error) 
 	}
 	defer conn.Close()
 	defer conn.CloseOnDone(ctx)()
+	if access.Password != "" {
+		if err := access.Login(conn); err != nil {
+			return "", err
+		}
+	}
 	v, err := conn.Do("PING")
 	if err == nil && !slices.ContainsFunc(rejections, func(r string) bool { return strings.HasPrefix(v.Text, r) }) {
 		err = v.Err()

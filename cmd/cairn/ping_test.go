@@ -1,7 +1,9 @@
 package main
 
 import (
+	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -46,4 +48,33 @@ func TestProbes(t *testing.T) {
 		return exec.Command(testnode.Binary(t), "ping", "--in-step", nodes[2].Addr()).Run()
 	})
 	cairn(t, exitOK, "ping", "--safe-to-stop", "--wait=1m", nodes[1].Addr())
+}
+
+func TestPingChecksThePassword(t *testing.T) {
+	testnode.Parallel(t)
+	addr := testnode.StartCairn(t, "--requirepass", "right").Addr()
+	file := filepath.Join(t.TempDir(), "password")
+	if err := os.WriteFile(file, []byte("next"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct {
+		env  string // CAIRN_PASSWORD
+		args []string
+		code int
+		want string
+	}{
+		{"", []string{addr}, exitOK, "NOAUTH"},
+		{"", []string{addr, "--password=right"}, exitOK, "PONG"},
+		{"", []string{addr, "--password=wrong"}, exitFailure, "WRONGPASS"},
+		{"", []string{"redis://:wrong@" + addr}, exitFailure, "WRONGPASS"},
+		{"wrong", []string{addr}, exitFailure, "WRONGPASS"},
+		{"right", []string{addr, "--password-file", file}, exitOK, "PONG"}, // the node lacks the next password
+		{"wrong", []string{addr, "--password-file", file, "--no-auth"}, exitOK, "NOAUTH"},
+	} {
+		cmd := exec.Command(testnode.Binary(t), append([]string{"ping", "--timeout=1m"}, c.args...)...)
+		cmd.Env = append(os.Environ(), "CAIRN_PASSWORD="+c.env)
+		if out, _ := cmd.CombinedOutput(); cmd.ProcessState.ExitCode() != c.code || !strings.Contains(string(out), c.want) {
+			t.Errorf("CAIRN_PASSWORD=%s %q: exit code %d: %s", c.env, c.args, cmd.ProcessState.ExitCode(), out)
+		}
+	}
 }

@@ -115,7 +115,7 @@ spec:
             {{- end }}
           # A node does not respond during log replay. The other probes start after this one succeeds.
           startupProbe:
-            exec: {command: [/usr/bin/cairn, ping, {{ $port }}]}
+            exec: {command: [/usr/bin/cairn, ping, {{ $port }}, --no-auth]}
             periodSeconds: 5
             timeoutSeconds: 5
             failureThreshold: {{ div (add .Values.startSeconds 4) 5 }}
@@ -125,9 +125,9 @@ spec:
             exec: {command: [/usr/bin/cairn, ping, {{ $port }}, --in-step]}
             periodSeconds: 10
             timeoutSeconds: 5
-          # A disk that stalls briefly must not cause a restart.
+          # A disk that stalls briefly must not cause a restart, nor must a change of password.
           livenessProbe:
-            exec: {command: [/usr/bin/cairn, ping, {{ $port }}, --timeout, 10s]}
+            exec: {command: [/usr/bin/cairn, ping, {{ $port }}, --no-auth, --timeout, 10s]}
             periodSeconds: 30
             timeoutSeconds: 15
             failureThreshold: 6
