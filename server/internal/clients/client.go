@@ -184,3 +184,7 @@ type Waker interface {
 	// call it.
 	Revocable() bool
 }
+
+// CanUnblock reports whether the connection is in a wait that Unblock can end. Unlike Blocked, that
+// excludes a pause.
+func (c *Client) CanUnblock() bool { return c.unblock.Load() != nil }

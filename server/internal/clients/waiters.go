@@ -472,10 +472,14 @@ func (b *Waiters) Sweep(view *cluster.View, serving bool) {
 }
 
 func (w *Waiter) mayStay(view *cluster.View, serving bool) bool {
+	// The target would reject a request with several keys until the migration ends.
+	followsASK := w.client.Proxied.Load() && len(w.entries) == 1 && w.destination == ""
 	return view.Up() && !slices.ContainsFunc(w.slots, func(slot uint16) bool {
 		switch {
 		case view.Importing(slot):
 			return false
+		case view.Migrating(slot) != nil && followsASK:
+			return true // later clients are sent to the target, and would be served first
 		case view.Owns(slot):
 			return !serving
 		}

@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"context"
+	"math"
 	"slices"
 	"strconv"
 	"time"
@@ -50,23 +51,42 @@ func parseStreamRead(args [][]byte) (block, firstKey int) {
 	return 0, 0
 }
 
+// start begins the timeout, unless it is already running.
+func (t *timeout) start() {
+	if t.started == 0 {
+		t.started = clock()
+	}
+}
+
+// unlimited is the remaining time without a valid timeout.
+const unlimited = time.Duration(math.MaxInt64)
+
+func (t *timeout) remaining(args [][]byte) time.Duration {
+	total, err := strconv.ParseFloat(string(args[t.at]), 64)
+	if total *= float64(t.unit); err != nil || !(total > 0 && total < float64(unlimited)) {
+		return unlimited
+	}
+	if t.started == 0 {
+		return time.Duration(total)
+	}
+	return time.Duration(total) - (clock() - t.started)
+}
+
 // apply returns the request for the next attempt, with the time that remains.
 func (t *timeout) apply(args [][]byte) [][]byte {
 	if t.started == 0 {
-		t.started = clock()
+		t.start()
 		return args
 	}
-	total, err := strconv.ParseFloat(string(args[t.at]), 64)
-	if err != nil || !(total > 0 && total < 1e15) { // unlimited or invalid
+	left, digits := t.remaining(args), 0
+	if left == unlimited {
 		return args
 	}
-	unit, digits := float64(t.unit), 0
 	if t.unit == time.Second {
 		digits = 3
 	}
-	left := max(total*unit-float64(clock()-t.started), float64(2*time.Millisecond))
 	args = slices.Clone(args)
-	args[t.at] = strconv.AppendFloat(nil, left/unit, 'f', digits, 64)
+	args[t.at] = strconv.AppendFloat(nil, float64(max(left, 2*time.Millisecond))/float64(t.unit), 'f', digits, 64)
 	return args
 }
 

@@ -30,8 +30,15 @@ const (
 	recallDelay = 100 * time.Millisecond
 )
 
-// confirmClient returns errClientGone if no further write may start.
-func (s *session) confirmClient() error { return s.confirmClientWithin(signLifetime) }
+// confirmClient returns errAbandoned or errClientGone if no further write may start.
+func (s *session) confirmClient() error { return s.confirmWrite(signLifetime) }
+
+func (s *session) confirmWrite(lifetime time.Duration) error {
+	if !s.abandoned && s.isClientWaiting(lifetime) {
+		return nil
+	}
+	return s.abandon()
+}
 
 // confirmRetry is like confirmClient after a pause. The client's next connection would wait for the
 // same outage, so a write gets almost no time. A late read is harmless.
@@ -40,31 +47,44 @@ func (s *session) confirmRetry(e effect) error {
 	case s.client.checkPeer().reset || s.client.draining.Err() != nil:
 		return errClientGone
 	case e&once != 0:
-		return s.confirmClientWithin(minWait)
+		return s.confirmWrite(minWait)
+	case !s.isClientWaiting(math.MaxInt64):
+		return s.abandon()
 	}
-	return s.confirmClientWithin(math.MaxInt64)
+	return nil
 }
 
-func (s *session) confirmClientWithin(lifetime time.Duration) error {
+// abandon fails a request, and all later writes, which must not overtake it. The session continues
+// for a client that has only half-closed. One that has left answers the error with a reset.
+func (s *session) abandon() error {
+	if s.abandoned = true; s.out.Flush() != nil || s.client.checkPeer().reset {
+		return errClientGone
+	}
+	return errAbandoned
+}
+
+// isClientWaiting reports whether the client is connected, or has shown a sign of life within the
+// given time.
+func (s *session) isClientWaiting(lifetime time.Duration) bool {
 	c, now := s.client, clock()
 	if !c.closed.Load() && now-c.readAt < promptTime && now-time.Duration(c.waited.Load()) < checkLifetime {
-		return nil
+		return true
 	}
 	peer := c.checkPeer()
 	if !c.closed.Load() || c.isRecent(min(c.readAt, now-peer.quiet), lifetime) {
-		return nil
+		return true
 	}
 	if s.out.Flush() != nil || !c.isRecent(c.wroteAt, lifetime) {
-		return errClientGone
+		return false
 	}
 	if now-c.confirmedAt > minWait { // otherwise earlier replies are still testing the connection
 		wake.Sleep(s.ctx, c.wroteAt+2*peer.roundTrip+resetDelay-clock())
 	}
 	if c.checkPeer().reset {
-		return errClientGone
+		return false
 	}
 	c.confirmedAt = clock()
-	return nil
+	return true
 }
 
 // isRecent reports whether a sign of life at the given clock value still counts.

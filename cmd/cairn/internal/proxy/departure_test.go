@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/cairndb/cairn/tools/poll"
+	"github.com/cairndb/cairn/tools/testnode"
 )
 
 // pause pauses the writes to key a, and returns a connection to its node.
@@ -106,7 +107,7 @@ func testRecalledBatch(t *testing.T, f fixture) {
 func TestHalfCloseDuringOutage(t *testing.T) {
 	t.Parallel()
 	outage := append(slices.Repeat([]string{"-CLUSTERDOWN x"}, 9), "+OK") // lasts over 200 ms
-	for request, want := range map[string]string{"GET a": "OK", "SET a 1": closed} {
+	for request, want := range map[string]string{"GET a": "OK", "SET a 1": "-" + string(errAbandoned)} {
 		l := listen(t)
 		c := connect(t, l.Addr().String())
 		c.send(request)
@@ -114,4 +115,30 @@ func TestHalfCloseDuringOutage(t *testing.T) {
 		startProxyOn(t, l, startFakeNode(t, outage...).addr)
 		c.expect(want)
 	}
+}
+
+func TestEachAbandonedWriteGetsAnError(t *testing.T) {
+	t.Parallel()
+	l := listen(t)
+	c := connect(t, l.Addr().String())
+	c.send("SET a 1", "INCR b", "MSET a 1 b 2", "BLPOP a 0", "FLUSHALL", "EVAL s 1 a", "INCR c")
+	closeWrite(c.Conn.Conn)
+	startProxyOn(t, l, startFakeNode(t, "-CLUSTERDOWN x").addr, func(o *Options) { o.RetryFor = time.Hour })
+	c.expect(append(slices.Repeat([]string{"-" + string(errAbandoned)}, 7), closed)...)
+}
+
+// The node discards the first write, and the later ones are never sent.
+func TestHalfCloseDuringPause(t *testing.T) {
+	testnode.Parallel(t)
+	addr := testnode.StartCairn(t).Addr()
+	p := startProxy(t, addr)
+	c, node := connect(t, p.addr), connect(t, addr)
+	node.play("CLIENT PAUSE 600000 WRITE => OK")
+	c.send("INCR a", "MULTI", "INCR b", "EXEC", "GET b", "INCR c")
+	awaitPaused(t, node, 1)
+	closeWrite(c.Conn.Conn)
+	abandoned := "-" + string(errAbandoned)
+	c.expect(abandoned, "OK", "QUEUED", abandoned, "nil", abandoned, closed)
+	node.play("CLIENT UNPAUSE => OK")
+	node.play("EXISTS a b c => 0")
 }

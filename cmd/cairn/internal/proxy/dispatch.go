@@ -57,6 +57,7 @@ func (s *session) dispatch(args [][]byte) error {
 	case several && r.merge != 0:
 		return s.split(r, args)
 	case several:
+		s.scripts.retract(o.defines)
 		return s.refuse(errCrossSlot)
 	case o.timeout != nil:
 		return s.forwardWhole(r, o)
@@ -166,7 +167,7 @@ func (s *session) forwardWhole(r *route, o op) error {
 			return err
 		}
 	}
-	if err := s.execute(&o); err != nil {
+	if err := s.executeInTurn(&o); err != nil {
 		return err
 	}
 	if o.effect&runsScript == 0 && s.isCrossSlot(&o, nil) {

@@ -19,6 +19,8 @@ const (
 		"or with --split-transactions if it uses MULTI only to batch"
 	errOvertaken replyError = "TRYAGAIN The request was not executed, because its slot was unavailable or moving, " +
 		"and a later request for that slot has overtaken it"
+	errAbandoned replyError = "ERR The request was not executed, because the client closed its side of the connection while it was " +
+		"delayed; read all replies before closing"
 	errOwnersChanged  replyError = "TRYAGAIN Slots changed owner while the request ran, so it may have missed some"
 	errPrimaryChanged replyError = "ERR a primary that this client wrote to has been replaced or disconnected, " +
 		"so its writes cannot be confirmed"

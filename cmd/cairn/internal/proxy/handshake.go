@@ -48,6 +48,9 @@ func (s *session) handshake(l *link) error {
 func (s *session) greet(l *link) (open bool, rejection string, err error) {
 	_ = l.conn.SetReadDeadline(time.Now().Add(controlTimeout))
 	defer func() { _ = l.conn.SetReadDeadline(time.Time{}) }()
+	if s.o.embedded {
+		return l.greetEmbedded()
+	}
 	l.send(words("CAIRN.PROXY", "ATTACH", s.ip.String(), *cmp.Or(l.node.ticket.Load(), new(string))))
 	line, err := l.in.ReadSlice('\n')
 	if err != nil {

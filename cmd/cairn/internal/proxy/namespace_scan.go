@@ -1,8 +1,6 @@
 package proxy
 
 import (
-	"bytes"
-	"slices"
 	"strings"
 
 	"github.com/cairndb/cairn/server/command"
@@ -11,73 +9,24 @@ import (
 
 // In a namespace, the commands for an entire database scan one slot.
 
-const (
-	namespacePage = 1000
-	// maxDatabases ends the search for a database that the user may select.
-	maxDatabases = 256
-)
+// maxDatabases ends the search for a database that the user may select.
+const maxDatabases = 256
 
-// checkAllowed lets a node check the user's permission for a command that the proxy emulates.
-func (s *session) checkAllowed(r *route) error {
-	_, err := s.fetchOK(&op{args: words("CAIRN.PROXY", "ALLOWED", r.Name), slot: s.namespace.slot})
-	return err
-}
-
-// eachPage calls fn with the stored names of the namespace's keys that match pattern. The names are
-// valid only during the call.
-func (s *session) eachPage(pattern []byte, fn func(names [][]byte) error) error {
-	sc := &scanner{pattern: pattern}
-	for s.limitScan(sc); sc.cursor < sc.end; {
-		before := s.scratch.size
-		sc.count, sc.found = namespacePage, nil
-		if err := s.advance(sc); err != nil {
-			return err
-		}
-		slices.SortFunc(sc.found, bytes.Compare) // a key in transit is on two nodes
-		if len(sc.found) > 0 {
-			if err := fn(slices.CompactFunc(sc.found, bytes.Equal)); err != nil {
-				return err
-			}
-		}
-		s.scratch.resize(before)
-	}
-	return nil
-}
+// scanner returns a scanner of the stored names whose rest matches pattern.
+func (n *namespace) scanner(pattern []byte) *scanner { return slotScanner(n.slot, n.key(pattern)) }
 
 func (s *session) listNamespace(r *route, args [][]byte) error {
-	if err := s.checkAllowed(r); err != nil {
+	if err := s.checkAllowed(r, s.namespace.slot); err != nil {
 		return err
 	}
-	list := spool{account: &account{usage: &s.usage}}
-	defer list.account.resize(0)
-	var count int64
-	err := s.eachPage(args[1], func(names [][]byte) error {
-		var w resp.Writer
-		for _, name := range names {
-			w.Bulk(name[len(s.namespace.prefix):])
-		}
-		if _, _ = list.Write(w.Buf); list.overflow {
-			return errMemory
-		}
-		count += int64(len(names))
-		return nil
-	})
-	if err == nil {
-		writeHeader(s.out, '*', count)
-		s.out.Write(list.buf)
-	}
-	return err
+	return s.listScanned(s.namespace.scanner(args[1]), len(s.namespace.prefix))
 }
 
 func (s *session) countNamespace(r *route, _ [][]byte) error {
-	if err := s.checkAllowed(r); err != nil {
+	if err := s.checkAllowed(r, s.namespace.slot); err != nil {
 		return err
 	}
-	var count int64
-	err := s.eachPage([]byte("*"), func(names [][]byte) error {
-		count += int64(len(names))
-		return nil
-	})
+	count, err := s.countScanned(s.namespace.scanner([]byte("*")))
 	if err == nil {
 		writeHeader(s.out, ':', count)
 	}
@@ -85,7 +34,7 @@ func (s *session) countNamespace(r *route, _ [][]byte) error {
 }
 
 func (s *session) flushNamespace(r *route, args [][]byte) error {
-	err := s.checkAllowed(r)
+	err := s.checkAllowed(r, s.namespace.slot)
 	if err != nil {
 		return err
 	}
@@ -105,7 +54,7 @@ func (s *session) flushNamespace(r *route, args [][]byte) error {
 }
 
 func (s *session) emptyNamespace() error {
-	return s.eachPage([]byte("*"), func(names [][]byte) error {
+	return s.eachPage(s.namespace.scanner([]byte("*")), func(names [][]byte) error {
 		_, err := s.fetchOK(&op{args: append(words("UNLINK"), names...), slot: s.namespace.slot, effect: once | writes | continues})
 		return err
 	})

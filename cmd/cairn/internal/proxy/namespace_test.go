@@ -45,7 +45,7 @@ func testNamespace(t *testing.T, f fixture) {
 		}
 		outside.play("MGET {q}a {q}b => [2 2]")
 		c.play("SELECT 1 => OK")
-		fill(c, "k", 2*namespacePage)
+		fill(c, "k", 2*pageKeys)
 		c.play(`DBSIZE => 2000; FLUSHDB => OK; DBSIZE => 0; SET a 1 => OK; FLUSHALL => OK; GET a => nil
 			CLIENT INFO => ...db=1 ...; RESET => RESET; GET a => outside; DBSIZE => 3`)
 	}

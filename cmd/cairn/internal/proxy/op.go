@@ -41,7 +41,9 @@ type op struct {
 	slot    int // or anyNode or hubNode
 	effect  effect
 	timeout *timeout      // of a blocking command
+	waiter  *waiter       // of a blocking pop
 	script  *script       // that EVALSHA needs, if it is known
+	defines *script       // that EVAL has put into the cache
 	split   *splitRequest // of which the op is a part
 	names   keyNames      // set if the reply names keys of a namespace
 	// expired is set if an earlier op of the round has already waited for Options.RetryFor.
@@ -81,6 +83,9 @@ func (o *op) lost(cause error) error {
 
 // relay writes an executed op's reply to the client.
 func (s *session) relay(o *op) error {
+	if o.defines != nil && o.wasDenied() {
+		s.scripts.retract(o.defines)
+	}
 	switch {
 	case o.state != done:
 		return s.copyReply(o.link.in, o.names)

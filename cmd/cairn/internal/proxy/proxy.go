@@ -8,6 +8,7 @@
 //     its outcome is unknown, the session ends (retry.go).
 //   - A request is not sent again after a later write for its slot may have executed (round.go).
 //   - No write starts after its client has given up (departure.go).
+//   - Blocking pops keep their order when they move to another node (arrival.go).
 //   - Replies are streamed. Everything that has to be buffered is charged to a budget (budget.go).
 //   - A link carries another session's requests only if both have the same settings (batch.go),
 //     or after the node has reset it (pool.go).
@@ -75,6 +76,7 @@ type Options struct {
 	NoBatching bool
 	Logger     *slog.Logger
 
+	embedded     bool          // see Embed
 	stallTimeout time.Duration // for tests
 }
 
@@ -87,6 +89,7 @@ type Proxy struct {
 	spill      spillSpace
 	pool       pool
 	fences     fences
+	arrivals   arrivals
 	sessions   registry
 	namespaces map[string]*namespace // by user
 	scripts    scriptCache
@@ -105,6 +108,7 @@ func New(ctx context.Context, o Options) (*Proxy, error) {
 	p.spill.limit, p.spill.logger = o.SpillLimit, o.Logger
 	p.pool.idle, p.sessions.connected = map[string][]*link{}, map[int64]*session{}
 	p.fences.init()
+	p.arrivals.queues = map[waitKey]*waitQueue{}
 	p.namespaces = map[string]*namespace{}
 	for user, prefix := range o.Namespaces {
 		p.namespaces[user] = newNamespace(prefix)

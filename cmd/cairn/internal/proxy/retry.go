@@ -102,12 +102,21 @@ func (s *session) retry(o *op, attempt func() error) error {
 	for hops := 0; ; {
 		began := clock()
 		err := s.aim(o, to)
+		if err == nil && o.waiter != nil {
+			var ready bool
+			if ready, to, err = s.takeTurn(o, to); !ready && err == nil {
+				continue
+			}
+		}
 		if err == nil {
 			err = attempt()
 		}
 		failure, ok := errors.AsType[retryError](err)
 		if !ok {
 			return err
+		}
+		if o.waiter != nil {
+			s.arrivals.noteFailure(o.waiter)
 		}
 		next, redirected := redirection(failure.rejection, to.Addr)
 		s.noteFailure(o.slot, to.Addr, failure, next)
@@ -249,6 +258,9 @@ func (s *session) receive(o *op) error {
 	case err != nil:
 		s.drop(o.link)
 		if o.link.halfClosed.Load() {
+			if o.timeout == nil && errors.Is(err, errFarewell) { // the node has discarded a recalled write
+				return s.abandon()
+			}
 			return errClientGone
 		}
 		if o.mayHaveRun(err) {

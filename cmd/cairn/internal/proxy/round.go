@@ -111,6 +111,8 @@ func (s *session) answerRound(r *round) error {
 		} else {
 			if err = s.await(r, i); err == nil {
 				err = s.relay(o)
+			} else {
+				s.scripts.retract(o.defines)
 			}
 			i++
 		}
@@ -173,12 +175,23 @@ func (s *session) sendRound(r *round) error {
 		sh.ops, sh.effects, effects = append(sh.ops, o), sh.effects|o.effect, effects|o.effect
 	}
 	if effects&once != 0 {
-		if err := s.confirmClient(); err != nil {
+		if err := s.confirmClient(); errors.Is(err, errAbandoned) {
+			r.withdraw()
+		} else if err != nil {
 			return err
 		}
 	}
 	s.sendShares(r)
 	return nil
+}
+
+// withdraw makes all ops of an unsent round pending, so that each runs or fails separately.
+func (r *round) withdraw() {
+	for i := range r.ops {
+		r.ops[i].state = pending
+	}
+	clear(r.shares)
+	r.shares = r.shares[:0]
 }
 
 func (r *round) findShare(addr string) *share {

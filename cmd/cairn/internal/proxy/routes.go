@@ -64,14 +64,14 @@ func rules() []rule {
 		{onHub, nil, "publish pubsub"},
 
 		{everywhere, (*session).wait, "wait waitaof"},
-		{everywhere, (*session).dbsize, "dbsize"},
-		{everywhere, (*session).listKeys, "keys"},
+		{everywhere, (*session).countKeys, "dbsize"},
+		{everywhere, (*session).findKeys, "keys"},
 		{everywhere, (*session).scan, "scan"},
 		{everywhere, (*session).randomKey, "randomkey"},
 		{everywhere, (*session).flush, "flushall flushdb swapdb"},
 		{everywhere, (*session).changeFunctions, "function|load function|delete function|flush function|restore"},
-		{everywhere, (*session).changeScripts, "script|load script|flush"},
-		{everywhere, (*session).scriptExists, "script|exists"},
+		{everywhere, strictIfEmbedded((*session).changeScripts), "script|load script|flush"},
+		{everywhere, strictIfEmbedded((*session).scriptExists), "script|exists"},
 		{everywhere, (*session).firstSuccess, "script|show script|kill function|kill"},
 
 		{setting, (*session).changeSetting, "client|setname client|setinfo client|no-touch client|no-evict"},

@@ -30,6 +30,18 @@ type scanner struct {
 	found        [][]byte
 }
 
+func slotScanner(slot int, pattern []byte) *scanner {
+	return &scanner{cursor: keys.Cursor(uint16(slot), 0), end: keys.Cursor(uint16(slot+1), 0), pattern: pattern}
+}
+
+// addMerged ends a step that has read several nodes at the cursor next. It adds each name once, and
+// leaves those after next to the following step.
+func (sc *scanner) addMerged(names [][]byte, next uint64) {
+	names = slices.DeleteFunc(names, func(name []byte) bool { return keys.Cursor(keys.Slot(name), keys.Hash(name)) >= next })
+	slices.SortFunc(names, bytes.Compare)
+	sc.found, sc.cursor = append(sc.found, slices.CompactFunc(names, bytes.Equal)...), next
+}
+
 // errNeedsPlainScan means that the user's permissions restrict CAIRN.KEYS SCAN.
 var errNeedsPlainScan = errors.New("CAIRN.KEYS SCAN is restricted")
 
@@ -117,38 +129,57 @@ func (sc *scanner) slot() int {
 	return int(slot)
 }
 
-// scanStep advances with CAIRN.KEYS SCAN, for which the node checks that it serves the range. In a
-// key-by-key migration, keys move only from the source to the target, so reading them in that order
-// misses none.
+// scanStep advances with CAIRN.KEYS SCAN, for which the node checks that it serves the range.
 func (s *session) scanStep(sc *scanner, o *op) error {
 	source, err := s.survey(sc, o, sc.end)
 	if err != nil {
 		return err
 	}
-	next, entries := source["next"].int(), source["keys"].elements()
+	steps := []map[string]value{source}
 	if to := source["migrating-to"].text(); len(to) > 0 {
-		importer := new(op)
-		if err := s.aim(importer, wire.Hop{Addr: wire.NodeAddr(string(to), o.link.addr)}); err != nil {
+		more, err := s.surveyMigration(sc, o, wire.NodeAddr(string(to), o.link.addr), uint64(source["next"].int()))
+		if steps = append(steps, more...); err != nil {
 			return err
 		}
-		target, err := s.survey(sc, importer, uint64(next), "IMPORTING")
-		if err == nil {
-			next, entries = target["next"].int(), append(entries, target["keys"].elements()...)
-			sc.count -= target["examined"].int()
-		} else if back, _ := redirection(importer.rejection, importer.link.addr); back.Addr != o.link.addr {
-			return err // otherwise the target is not importing yet
+	}
+	next := sc.end
+	var names [][]byte
+	for _, step := range steps {
+		next = min(next, uint64(step["next"].int()))
+		sc.count -= step["examined"].int()
+		for _, entry := range step["keys"].elements() {
+			if e := entry.elements(); len(e) > 1 && (!sc.typed || bytes.EqualFold(e[1].text(), sc.typ)) {
+				names = append(names, e[0].text())
+			}
 		}
 	}
-	if uint64(next) <= sc.cursor {
+	switch {
+	case next <= sc.cursor:
 		return errMalformedReply
+	case len(steps) > 1:
+		sc.addMerged(names, next)
+	default:
+		sc.found, sc.cursor = append(sc.found, names...), next
 	}
-	for _, entry := range entries {
-		if e := entry.elements(); len(e) > 1 && (!sc.typed || bytes.EqualFold(e[1].text(), sc.typ)) {
-			sc.found = append(sc.found, e[0].text())
-		}
-	}
-	sc.cursor, sc.count = uint64(next), sc.count-source["examined"].int()
 	return nil
+}
+
+// surveyMigration continues a step in a slot that is migrating key by key, whose source has been
+// read. It reads the target, and then the source again, because a canceled migration moves the keys
+// back. A key that moves in either direction is thus seen at least once.
+func (s *session) surveyMigration(sc *scanner, source *op, targetAddr string, end uint64) ([]map[string]value, error) {
+	importer := new(op)
+	if err := s.aim(importer, wire.Hop{Addr: targetAddr}); err != nil {
+		return nil, err
+	}
+	var steps []map[string]value
+	if target, err := s.survey(sc, importer, end, "IMPORTING"); err == nil {
+		steps = append(steps, target)
+	} else if back, _ := redirection(importer.rejection, targetAddr); back.Addr != source.link.addr {
+		return nil, err // otherwise the target is not importing
+	}
+	again, err := s.survey(sc, source, end)
+	return append(steps, again), err
 }
 
 func (s *session) survey(sc *scanner, o *op, to uint64, options ...string) (map[string]value, error) {
@@ -170,7 +201,8 @@ func (s *session) survey(sc *scanner, o *op, to uint64, options ...string) (map[
 }
 
 // plainScanStep advances with SCAN. It asks all shards, because the topology does not show
-// key-by-key migrations, and the owners first. It stops at the end of the owner's range of slots.
+// key-by-key migrations, the owner first and last (see surveyMigration). It stops at the end of the
+// owner's range of slots.
 func (s *session) plainScanStep(sc *scanner) error {
 	args := append(words("SCAN", strconv.FormatUint(sc.cursor, 10), "COUNT", strconv.FormatInt(sc.count, 10), "MATCH"), sc.pattern)
 	if sc.typed {
@@ -181,28 +213,36 @@ func (s *session) plainScanStep(sc *scanner) error {
 		for end < keys.Slots && v.owner(end) == owner {
 			end++
 		}
-		replies, err := s.gather(s.scatter([]string{owner}, args))
-		if err != nil {
-			return err
-		}
 		others := slices.DeleteFunc(v.primaries(), func(addr string) bool { return addr == owner })
-		imported, err := s.gather(s.scatter(others, args))
-		if err = cmp.Or(err, s.confirm(v)); err != nil {
-			return err
+		order := [][]string{{owner}, others, {owner}}
+		if len(others) == 0 {
+			order = order[:1]
 		}
-		replies = append(replies, imported...)
-		limit := keys.Cursor(uint16(end), 0)
-		sc.cursor = limit
-		for _, reply := range replies {
-			if next := uint64(reply.element(0).int()); next != 0 && next < sc.cursor {
-				sc.cursor, sc.count = next, 0
+		limit := min(sc.end, keys.Cursor(uint16(end), 0))
+		next := limit
+		var names [][]byte
+		for _, addrs := range order {
+			replies, err := s.gather(s.scatter(addrs, args))
+			if err != nil {
+				return err
 			}
-			for _, name := range reply.element(1).elements() {
-				if int(keys.Slot(name.text())) < end {
-					sc.found = append(sc.found, name.text())
-					sc.count--
+			for _, reply := range replies {
+				if cursor := uint64(reply.element(0).int()); cursor != 0 {
+					next = min(next, cursor)
+				}
+				for _, name := range reply.element(1).elements() {
+					names = append(names, name.text())
 				}
 			}
+		}
+		last, _ := keys.ParseCursor(next - 1)
+		if err := cmp.Or(s.confirmTargets(v, sc.slot(), int(last)), s.confirm(v)); err != nil {
+			return err
+		}
+		before := len(sc.found)
+		sc.addMerged(names, next)
+		if sc.count -= int64(len(sc.found) - before); next < limit {
+			sc.count = 0
 		}
 		return nil
 	})

@@ -27,6 +27,19 @@ func (s *session) attemptScript(o *op) error {
 // failedInScript reports whether o.rejection came from a script rather than from the node.
 func (o *op) failedInScript() bool { return errorCode(o.rejection) == remote.ScriptErrorCode }
 
+// wasDenied reports whether the reply to a script shows that the node has not compiled it. The
+// denial of a command in the script names the script.
+func (o *op) wasDenied() bool {
+	var text string
+	if o.state != done {
+		text, _ = o.link.peekError()
+	} else if o.reply.isError() {
+		text = string(o.reply.text())
+	}
+	code := errorCode(text)
+	return (code == "NOPERM" || code == "CROSSSLOT") && !strings.Contains(text, " script: ")
+}
+
 // finishScript treats an apparent rejection as the script's result.
 func (o *op) finishScript() {
 	o.reply = errorReply(withoutRedirection(strings.TrimPrefix(string(o.reply.text()), remote.ScriptErrorCode+" ")))
@@ -42,18 +55,18 @@ func withoutRedirection(text string) string {
 	return text
 }
 
-// prepareScript sets o.script. It also keeps scripts that publish from running concurrently in
-// different slots, which could reorder their messages.
+// prepareScript sets o.script. It also keeps scripts that may publish from running concurrently in
+// different slots, which could reorder their messages. That includes functions and unknown scripts.
 func (s *session) prepareScript(r *route, o *op) error {
 	known, isNew := s.scripts.observe(r, o.args)
-	o.script = s.scripts.neededBy(r, o.args)
+	o.defines, o.script = known, s.scripts.neededBy(r, o.args)
 	// A round's scripts are loaded before it is sent, so an earlier EVALSHA would find this one.
 	if isNew && s.roundReferences(known) {
 		if err := s.runRound(); err != nil {
 			return err
 		}
 	}
-	if known = cmp.Or(known, o.script); known == nil || !known.publishes || s.publisherSlot == o.slot {
+	if known = cmp.Or(known, o.script); known != nil && !known.publishes || s.publisherSlot == o.slot {
 		return nil
 	}
 	s.publisherSlot = o.slot

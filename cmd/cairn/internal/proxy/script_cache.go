@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"crypto/sha1"
 	"encoding/hex"
+	"regexp"
 	"slices"
 	"sync"
+	"sync/atomic"
 )
 
 const (
@@ -28,10 +30,43 @@ type script struct {
 	id        uint32 // differs after SCRIPT FLUSH
 	body      []byte
 	publishes bool // it may call PUBLISH
+	// definitions counts the requests that have sent the body, less those that were rejected.
+	definitions atomic.Int64
 }
 
-// add evicts random scripts if the cache is full.
-func (c *scriptCache) add(body []byte) (_ *script, isNew bool) {
+// literalCall matches a call of a command whose name is a constant.
+var literalCall = regexp.MustCompile(`\.p?call\s*\(\s*["'][\w.]+["']\s*[,)]`)
+
+// mayPublish reports whether a script names PUBLISH, or may compute the name of a command.
+func mayPublish(body []byte) bool {
+	return bytes.Contains(bytes.ToLower(body), []byte("publish")) ||
+		bytes.Count(body, []byte("call")) > len(literalCall.FindAllIndex(body, -1))
+}
+
+// add records a request that defines a script. It returns nil if that is too large.
+func (c *scriptCache) add(body []byte) (sc *script, isNew bool) {
+	if sc, isNew = c.insert(body); sc != nil {
+		sc.definitions.Add(1)
+	}
+	return sc, isNew
+}
+
+// retract undoes add for a request that no node has accepted. sc may be nil.
+func (c *scriptCache) retract(sc *script) {
+	if sc == nil || sc.definitions.Add(-1) > 0 {
+		return
+	}
+	sum := sha1.Sum(sc.body)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.bySHA[sum] == sc {
+		c.bytes -= len(sc.body) + opBytes
+		delete(c.bySHA, sum)
+	}
+}
+
+// insert evicts random scripts if the cache is full.
+func (c *scriptCache) insert(body []byte) (_ *script, isNew bool) {
 	sum := sha1.Sum(body)
 	if sc := c.get(sum); sc != nil || len(body) > maxCachedScript {
 		return sc, false
@@ -52,7 +87,7 @@ func (c *scriptCache) add(body []byte) (_ *script, isNew bool) {
 		delete(c.bySHA, other)
 	}
 	c.lastID++
-	c.bySHA[sum] = &script{c.lastID, bytes.Clone(body), bytes.Contains(bytes.ToLower(body), []byte("publish"))}
+	c.bySHA[sum] = &script{id: c.lastID, body: bytes.Clone(body), publishes: mayPublish(body)}
 	return c.bySHA[sum], true
 }
 
@@ -98,6 +133,13 @@ func (c *scriptCache) neededBy(r *route, args [][]byte) *script {
 		return c.find(args[1])
 	}
 	return nil
+}
+
+// loadAll loads those of the scripts with the given SHA-1s that are known.
+func (c *scriptCache) loadAll(l *link, shas [][]byte) {
+	for _, sha := range shas {
+		l.load(c.find(sha))
+	}
 }
 
 // load sends a script on an idle link, once. If the user may not load it, NOSCRIPT may follow.

@@ -57,6 +57,7 @@ type session struct {
 	orphans    *orphanedWrites
 	recalled   []*link // see releaseWrites
 	unanswered unanswered
+	abandoned  bool // see abandon
 	// idle is set if the session has ended between two requests.
 	idle bool
 

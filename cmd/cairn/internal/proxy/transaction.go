@@ -214,6 +214,9 @@ func (s *session) attemptTransaction(o *op, q *queue) error {
 func (s *session) loadScripts(l *link, q *queue) {
 	for i, r := range q.routes {
 		l.load(s.scripts.neededBy(r, q.requests[i]))
+		if r.Name == "script|exists" {
+			s.scripts.loadAll(l, q.requests[i][2:])
+		}
 	}
 }
 

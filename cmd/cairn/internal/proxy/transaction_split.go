@@ -120,6 +120,9 @@ func (s *session) attemptParts(parts []*part) error {
 		}
 	}
 	if err := s.confirmClient(); err != nil {
+		for l := range shares { // it is in a transaction
+			s.drop(l)
+		}
 		return err
 	}
 	multi, exec := words("MULTI"), words("EXEC")

@@ -3,6 +3,7 @@ package conncmd
 import (
 	"net/netip"
 
+	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/server/command"
 	"github.com/cairndb/cairn/server/command/arg"
 	"github.com/cairndb/cairn/server/resp"
@@ -42,11 +43,21 @@ var proxyCommands = []*command.Command{{
 			Args:       []arg.Doc{arg.String("prefix")},
 		},
 		{
+			Name: "cairn.proxy|id", Arity: 2, Flags: proxyFlags, Run: func(c *command.Ctx) { c.Out.Int(int64(c.ID)) },
+			Categories: []string{"connection"}, Group: "connection", Since: "1.0.0", Complexity: "O(1)",
+			Summary: "Returns the connection's ID, whatever the user's permissions.",
+		},
+		{
 			Name: "cairn.proxy|mayflush", Arity: 3, Flags: proxyFlags&^(command.Fast|command.Loading) | command.Slow, Run: proxyMayFlush,
 			Categories: []string{"connection"}, Group: "connection", Since: "1.0.0",
 			Complexity: "O(N) where N is the number of keys in the slots of the protected prefixes",
 			Summary:    "Verifies that FLUSHDB or FLUSHALL would not be denied.",
 			Args:       []arg.Doc{arg.String("command")},
+		},
+		{
+			Name: "cairn.proxy|openslots", Arity: 2, Flags: proxyFlags, Run: proxyOpenSlots,
+			Categories: []string{"connection"}, Group: "connection", Since: "1.0.0", Complexity: "O(N) where N is the number of slots",
+			Summary: "Lists the slots that the node is migrating or importing key by key.",
 		},
 		{
 			Name: "cairn.proxy|protect", Arity: -3, Flags: proxyFlags, Run: proxyProtect,
@@ -64,6 +75,12 @@ var proxyCommands = []*command.Command{{
 			Name: "cairn.proxy|ticket", Arity: 2, Flags: proxyFlags &^ command.Fast, Run: proxyTicket,
 			Categories: []string{"admin", "dangerous"}, Group: "connection", Since: "1.0.0", Complexity: "O(1)",
 			Summary: "Returns the secret with which a proxy reports the addresses of its clients, or null without permission.",
+		},
+		{
+			Name: "cairn.proxy|waiting", Arity: 3, Flags: proxyFlags, Run: proxyWaiting,
+			Categories: []string{"connection"}, Group: "connection", Since: "1.0.0", Complexity: "O(1)",
+			Summary: "Reports whether a connection is blocked, and so has its position among the clients that wait for a key.",
+			Args:    []arg.Doc{arg.Integer("client-id")},
 		},
 	},
 }}
@@ -169,4 +186,27 @@ func proxyTicket(c *command.Ctx) {
 		return
 	}
 	c.Out.BulkString(c.Node.ProxyTicket())
+}
+
+func proxyOpenSlots(c *command.Ctx) {
+	view := c.Node.View()
+	var open []uint16
+	if importing, migrating := view.Open(); importing || migrating {
+		for slot := range uint16(keys.Slots) {
+			if view.Importing(slot) || view.Migrating(slot) != nil {
+				open = append(open, slot)
+			}
+		}
+	}
+	c.Out.Array(len(open))
+	for _, slot := range open {
+		c.Out.Int(int64(slot))
+	}
+}
+
+func proxyWaiting(c *command.Ctx) {
+	if id, ok := c.IntArg(2); ok {
+		other, found := c.Node.Clients.Get(uint64(id))
+		c.ReplyBool(found && other.CanUnblock())
+	}
 }
