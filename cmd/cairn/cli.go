@@ -1,11 +1,12 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"os"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -27,17 +28,24 @@ type cliCmd struct {
 	Timeout time.Duration `help:"The timeout for connecting and for each reply (default: 5s to connect, and no limit for replies)."`
 	History string        `env:"CAIRN_HISTORY" type:"path" placeholder:"FILE" help:"Save the prompt's history here instead of in ~/.cairn_history; /dev/null saves none."`
 
+	Scan      bool   `help:"List the keys of the whole cluster, one per line, instead of running a command."`
+	Pattern   string `placeholder:"GLOB" help:"With --scan, list only the keys that match."`
+	AllShards bool   `xor:"scope" help:"Run FLUSHALL, FLUSHDB and SWAPDB on all shards."`
+	ThisNode  bool   `xor:"scope" help:"Run commands without keys, such as DBSIZE or FLUSHALL, on one node only."`
+
 	passwordFlag `embed:""`
 }
 
 // Help is shown by "cairn cli --help".
 func (cliCmd) Help() string {
-	return `Follows cluster redirections, and prints replies as redis-cli does. Put flags before the command: all words after
-its name are sent unchanged. Except at the prompt, the exit code is 1 if any reply is an error.
+	return `Follows cluster redirections, and prints replies as redis-cli does. KEYS, SCAN and DBSIZE cover all shards.
+Put flags before the command, and -- there to send an argument that looks like a flag. Except at the prompt, the exit
+code is 1 if any reply is an error.
 
   cairn cli 7000                         open a prompt
   cairn cli 7000 INCRBY n -5             run one command
   cairn cli 7000 --json HGETALL user:1
+  cairn cli 7000 --scan --pattern 'user:*'
   cairn cli 7000 < commands.txt          run one command per line
   cairn cli 7000 help set                show a command's syntax`
 }
@@ -48,6 +56,10 @@ func (c *cliCmd) Run(parsed *kong.Context, out *output, access *accessFlags) err
 		return usageError("--db %d: must be 0 or more", c.DB)
 	case c.Timeout < 0:
 		return usageError("--timeout %v: must not be negative", c.Timeout)
+	case c.Pattern != "" && !c.Scan:
+		return usageError("--pattern needs --scan")
+	case c.Scan && len(c.Request) > 0:
+		return usageError("--scan takes no command; select keys with --pattern")
 	}
 	addr, settings, err := access.resolveWithDBFlag(c.Addr, c.Password)
 	if err != nil {
@@ -55,8 +67,8 @@ func (c *cliCmd) Run(parsed *kong.Context, out *output, access *accessFlags) err
 	}
 	if len(c.Request) > 0 && c.Request[0] == "--" { // kong passes it through
 		c.Request = c.Request[1:]
-	} else {
-		c.warnOfLateFlags(parsed.Flags(), out)
+	} else if err := c.checkLateFlags(parsed.Flags()); err != nil {
+		return err
 	}
 	if len(c.Request) > 0 {
 		settings.Pin = nil // a single command never reconnects
@@ -64,12 +76,14 @@ func (c *cliCmd) Run(parsed *kong.Context, out *output, access *accessFlags) err
 	file, ok := out.stdout.(*os.File)
 	toTerminal := ok && term.IsTerminal(int(file.Fd()))
 	session := client.New(client.Options{
-		Endpoint: settings.Endpoint(addr), DB: c.DB, RESP3: c.JSON, Timeout: c.Timeout,
+		Endpoint: settings.Endpoint(addr), DB: c.DB, RESP3: c.JSON, Timeout: c.Timeout, Scope: c.scope(),
 		Format: c.format(toTerminal), Stdout: out.stdout, Stderr: out.stderr, FromTerminal: out.terminal != nil,
 	})
 	defer session.Close()
 	// No output is buffered, so signals can end the process, except at the prompt.
 	switch ctx := context.Background(); {
+	case c.Scan:
+		err = session.Scan(ctx, cmp.Or(c.Pattern, "*"))
 	case len(c.Request) > 0:
 		err = session.Run(ctx, c.Request)
 	case out.terminal != nil && toTerminal:
@@ -83,14 +97,31 @@ func (c *cliCmd) Run(parsed *kong.Context, out *output, access *accessFlags) err
 	return err
 }
 
-// warnOfLateFlags exists because all other commands accept flags after their arguments.
-func (c *cliCmd) warnOfLateFlags(flags []*kong.Flag, out *output) {
-	for _, word := range c.Request {
+// checkLateFlags rejects an argument that may be meant as a flag, because all other commands accept
+// flags after their arguments. "DEL key --db 1" would otherwise delete keys of another database.
+func (c *cliCmd) checkLateFlags(flags []*kong.Flag) error {
+	for i, word := range c.Request {
 		name, _, _ := strings.Cut(word, "=")
-		if slices.ContainsFunc(flags, func(f *kong.Flag) bool { return name == "--"+f.Name }) {
-			fmt.Fprintf(out.stderr, "cairn: sending %s as an argument; put flags before the command, or put -- there to hide this warning\n", name)
+		isFlag := slices.ContainsFunc(flags, func(f *kong.Flag) bool { return name == "--"+f.Name })
+		if word == "-n" && i+1 < len(c.Request) {
+			_, err := strconv.Atoi(c.Request[i+1])
+			isFlag = err == nil
+		}
+		if isFlag {
+			return usageError("%s follows the command; move it before the command, or put -- there to send it as an argument", name)
 		}
 	}
+	return nil
+}
+
+func (c *cliCmd) scope() client.Scope {
+	switch {
+	case c.AllShards:
+		return client.AllShards
+	case c.ThisNode:
+		return client.ThisNode
+	}
+	return client.Automatic
 }
 
 func (c *cliCmd) format(toTerminal bool) replyfmt.Format {

@@ -20,7 +20,13 @@ func TestCLIArguments(t *testing.T) {
 	}{
 		{"INCRBY n -5", exitOK, "-5\n"},
 		{"--no-raw -- GET n", exitOK, "\"-5\"\n"},
-		{"RPUSH l --help  -- --json a,b \xff", exitOK, "cairn: sending --help as an argument"},
+		{"RPUSH l --help", exitUsage, "cairn: --help follows the command"},
+		{"DEL n --db=1", exitUsage, "cairn: --db follows the command"},
+		{"DEL n -n 1", exitUsage, "cairn: -n follows the command"},
+		{"-- RPUSH l --help  -- --json a,b \xff", exitOK, "6\n"},
+		{"--scan --pattern n*", exitOK, "n\n"},
+		{"--scan GET n", exitUsage, "cairn: --scan takes no command"},
+		{"--pattern n*", exitUsage, "cairn: --pattern needs --scan"},
 		{"-- ECHO --raw", exitOK, "--raw\n"},
 		{"--help", exitOK, "Usage: cairn cli [flags] <addr> [<request> ...]\n\n"},
 		{"LRANGE l 0 -1", exitOK, "--help\n\n--\n--json\na,b\n\xff\n"},
@@ -65,5 +71,9 @@ func TestCLIRedirectsWithTLSAndLogin(t *testing.T) {
 			}
 			return nil
 		})
+	}
+	args := []string{"cli", "--cacert", a.File, "--cert", cert, "--cert-key", key, fmt.Sprintf("rediss://localhost:%d", ports[0]), "KEYS", "*"}
+	if got := cairn(t, exitOK, args...); got != "a\n" {
+		t.Errorf("KEYS: got %q", got)
 	}
 }

@@ -33,6 +33,7 @@ type Options struct {
 	Endpoint wire.Endpoint
 	DB       int
 	RESP3    bool
+	Scope    Scope
 	// Timeout limits each connection attempt and each reply. If it is 0, a connection attempt has
 	// wire.DialTimeout, and replies have no limit.
 	Timeout        time.Duration
@@ -48,12 +49,14 @@ type Client struct {
 	links       map[string]*link // by address
 	settings    settings
 	tx          transaction
+	written     map[*link]bool // the links that have written; true until WAIT has covered them
+	standalone  bool           // the server is known not to be a cluster node
 	interactive bool
 }
 
 // New returns a Client, which connects on demand.
 func New(o Options) *Client {
-	c := &Client{opts: o, addr: o.Endpoint.Addr, links: map[string]*link{}}
+	c := &Client{opts: o, addr: o.Endpoint.Addr, links: map[string]*link{}, written: map[*link]bool{}}
 	if o.DB != 0 {
 		c.settings.db = strconv.Itoa(o.DB)
 	}
@@ -82,6 +85,14 @@ func (c *Client) run(ctx context.Context, r request) error {
 		return c.reject(ctx, r, "cairn cli does not support "+displayName(r.name))
 	case c.tx.open && (r.streams() || r.unsubscribes()):
 		return c.reject(ctx, r, "cairn cli does not support "+displayName(r.name)+" in a transaction")
+	case c.waitsElsewhere(r):
+		return c.wait(ctx, r)
+	}
+	if where, err := c.reachOf(ctx, r); err != nil {
+		c.tx.failed(r)
+		return err
+	} else if where != entireKeyspace {
+		return c.runOnCluster(ctx, r, where)
 	}
 	l, v, err := c.route(ctx, r)
 	if err != nil {

@@ -127,6 +127,7 @@ func TestCluster(t *testing.T) {
 		s := open(t, first)
 		s.play("MULTI", "PING => QUEUED", "SET a 5 => QUEUED", "INCR a => QUEUED", "EXEC => 1) PONG\n2) OK\n3) (integer) 6", "SET b 2")
 		s.play("MULTI", "SET a 0 => QUEUED", "SET b 0 => MOVED", "EXEC => EXECABORT", "GET a => 6", "GET b => 2")
+		s.opts.Scope = ThisNode
 		for _, change := range []string{"FLUSHALL", "CONFIG RESETSTAT", "EVAL return 0"} {
 			s.play("MULTI", change+" => QUEUED", "GET a => MOVED", "EXEC => EXECABORT")
 		}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/cli/replyfmt"
+	"github.com/cairndb/cairn/cmd/cairn/internal/proxy"
 	"github.com/cairndb/cairn/cmd/cairn/internal/remote"
 	"github.com/cairndb/cairn/server/wire"
 )
@@ -62,18 +63,35 @@ func (c *Client) connect(ctx context.Context, addr string) (*link, error) {
 		}
 		c.drop(l)
 	}
-	timeout := cmp.Or(c.opts.Timeout, wire.DialTimeout)
+	return c.open(ctx, c.opts.Endpoint, addr)
+}
+
+func (c *Client) open(ctx context.Context, e wire.Endpoint, addr string) (*link, error) {
+	conn, needsLogin, err := c.dial(ctx, e, addr)
+	if err != nil {
+		return nil, err
+	}
+	l := &link{addr: addr, conn: conn, replies: make(chan wire.Value), needsLogin: needsLogin}
+	c.links[addr] = l
+	go l.read()
+	return l, nil
+}
+
+// dial returns a connection that has the session's settings, unless needsLogin is set.
+func (c *Client) dial(ctx context.Context, e wire.Endpoint, addr string) (conn *wire.Conn, needsLogin bool, err error) {
+	timeout, settings, pin, name := cmp.Or(c.opts.Timeout, wire.DialTimeout), c.settings, e.Pin, addr
+	if addr == clusterAddr { // the proxy reads from primaries, checks the pin, and may wait for a shard
+		timeout, settings.readOnly, pin, name = timeout+proxy.DefaultRetryFor, false, nil, "the cluster"
+	}
 	ctx, cancel := context.WithTimeoutCause(ctx, timeout, fmt.Errorf("no answer within %v", timeout))
 	defer cancel()
-	e := c.opts.Endpoint
 	e.Pin = nil // prepare applies it after the login
-	if c.settings.ownLogin {
+	if settings.ownLogin {
 		e.User, e.Password, e.Source = "", "", nil
 	}
-	l := &link{addr: addr, replies: make(chan wire.Value)}
-	conn, err := remote.Prepared(e.Dial, func(conn *wire.Conn) error {
-		err := c.prepare(conn)
-		if l.needsLogin = wire.IsReply(err, "NOAUTH"); l.needsLogin {
+	conn, err = remote.Prepared(e.Dial, func(conn *wire.Conn) error {
+		err := c.prepare(conn, settings.commands(), pin)
+		if needsLogin = wire.IsReply(err, "NOAUTH"); needsLogin {
 			return nil // the user's next command may be AUTH
 		}
 		return err
@@ -82,21 +100,18 @@ func (c *Client) connect(ctx context.Context, addr string) (*link, error) {
 		err = cmp.Or(context.Cause(ctx), err)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("failed to connect to %s: %w", addr, err)
+		return nil, false, fmt.Errorf("failed to connect to %s: %w", name, err)
 	}
-	l.conn, c.links[addr] = conn, l
-	go l.read()
-	return l, nil
+	return conn, needsLogin, nil
 }
 
 // prepare applies the session's settings to a new connection, and checks that the node responds and
 // belongs to the session's cluster.
-func (c *Client) prepare(conn *wire.Conn) error {
+func (c *Client) prepare(conn *wire.Conn, setup [][]string, pin *wire.Pin) error {
 	conn.Timeout = 0 // contexts limit the waits
 	if err := conn.SetDeadline(time.Time{}); err != nil {
 		return err
 	}
-	setup := c.settings.commands()
 	for _, args := range setup {
 		if _, err := conn.Must(args...); err != nil {
 			return err
@@ -110,7 +125,7 @@ func (c *Client) prepare(conn *wire.Conn) error {
 		}
 	}
 	// The user may lack the permission for CLUSTER, or may have just reset the node.
-	if err := c.opts.Endpoint.Pin.Check(conn); !wire.IsReply(err, "") && !errors.Is(err, wire.ErrNoCluster) {
+	if err := pin.Check(conn); !wire.IsReply(err, "") && !errors.Is(err, wire.ErrNoCluster) {
 		return err
 	}
 	return nil

@@ -19,6 +19,7 @@ type request struct {
 	name    string // in lower case; "config|get" for a subcommand
 	known   bool   // the command table has it
 	hasKeys bool
+	writes  bool // it may change data
 	// anchors means that it matters on which node the command runs: it has keys or changes the node.
 	anchors bool
 }
@@ -36,6 +37,7 @@ func newRequest(args []string) request {
 			keys, _ := row.KeysOf(nil, words) // the server reports a malformed request
 			r.hasKeys = len(keys) > 0
 		}
+		r.writes = row.Flags&command.Write != 0 || row.Flags&(command.RunsCommands|command.ReadOnly) == command.RunsCommands
 		r.anchors = r.hasKeys || row.Group == "scripting" || row.Flags&(command.Write|command.Admin) != 0
 	}
 	return r

@@ -40,6 +40,7 @@ func (c *Client) route(ctx context.Context, r request) (l *link, v wire.Value, e
 	if err != nil {
 		c.tx.failed(r)
 	} else {
+		c.noteWrite(l, r, v)
 		c.track(l, r, v)
 	}
 	if c.isOpen(c.tx.link) {

@@ -25,6 +25,17 @@ func (s *settings) commands() (all [][]string) {
 	return all
 }
 
+// credentials returns the arguments of the session's AUTH. The user is empty if it was omitted.
+func (s *settings) credentials() (user, password string) {
+	switch len(s.login) {
+	case 1:
+		return "", s.login[0]
+	case 2:
+		return s.login[0], s.login[1]
+	}
+	return "", ""
+}
+
 // update applies a command that has succeeded, and reports whether it concerns the settings.
 func (s *settings) update(r request) bool {
 	switch last := r.args[len(r.args)-1]; {
