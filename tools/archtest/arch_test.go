@@ -188,6 +188,7 @@ var ranks = map[string]int{
 	"cmd/cairn/internal/cli/replyfmt":           112,
 	"cmd/cairn/internal/cli/guide":              111,
 	"cmd/cairn/internal/cli/human":              111,
+	"cmd/cairn/internal/cli/loss":               110,
 	"cmd/cairn/internal/cli/shell":              110,
 	"cmd/cairn/internal/cli/timespec":           111,
 
