@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"errors"
-	"io"
 	"math/rand/v2"
 	"slices"
 
@@ -112,19 +111,6 @@ func (s *session) askAvailable(args [][]byte) ([]value, error) {
 	return []value{v}, err
 }
 
-func (s *session) dbsize(_ *route, args [][]byte) error {
-	replies, err := s.askAll(args)
-	if err != nil {
-		return err
-	}
-	var sum int64
-	for _, v := range replies {
-		sum += v.int()
-	}
-	writeHeader(s.out, ':', sum)
-	return nil
-}
-
 // minimumOfAll returns the least of the shards' numbers, such as the time by which all had saved.
 func (s *session) minimumOfAll(_ *route, args [][]byte) error {
 	replies, err := s.askAll(args)
@@ -174,41 +160,6 @@ func (s *session) randomKey(_ *route, args [][]byte) error {
 	}
 	s.out.Write(reply)
 	return nil
-}
-
-// listKeys serves KEYS. A node has found all its keys when it sends the array's header, so the
-// elements can be streamed after the ownership has been checked.
-func (s *session) listKeys(_ *route, args [][]byte) error {
-	return s.withConfirmedView(func(v *view) error {
-		ops := s.scatter(v.primaries(), args)
-		counts, total := make([]int, len(ops)), 0
-		var failure error
-		for i := range ops {
-			if o := &ops[i]; o.err == nil {
-				text, _ := o.link.peekError()
-				if _, counts[i], o.err = copyLine(io.Discard, o.link.in); o.err != nil {
-					return o.err
-				}
-				if text != "" {
-					o.err = replyError(text)
-				}
-			}
-			failure, total = cmp.Or(failure, ops[i].err), total+counts[i]
-		}
-		out := io.Discard
-		if failure = cmp.Or(failure, s.confirm(v)); failure == nil {
-			out = s.out
-			writeHeader(s.out, '*', int64(total))
-		}
-		for i, n := range counts {
-			if n > 0 {
-				if err := copyValues(out, ops[i].link.in, n); err != nil {
-					return err
-				}
-			}
-		}
-		return failure
-	})
 }
 
 // writeAll runs a write once on each shard of the returned view. It continues after an error reply,
@@ -310,9 +261,7 @@ func (s *session) changeScripts(r *route, args [][]byte) error {
 func (s *session) scriptExists(_ *route, args [][]byte) error {
 	for _, addr := range slices.DeleteFunc(s.cluster.view.Load().primaries(), s.cluster.isSilent) {
 		if l, err := s.linkTo(addr, clock()); err == nil {
-			for _, sha := range args[2:] {
-				l.load(s.scripts.find(sha))
-			}
+			s.scripts.loadAll(l, args[2:])
 		}
 	}
 	replies, err := s.askAvailable(args)

@@ -73,10 +73,7 @@ func (s *session) confirmOpen(v *view, open []int) error {
 	return s.confirm(v) // last, because a migration may have ended in the meantime
 }
 
-func (s *session) countKeys(r *route, args [][]byte) error {
-	if !s.cluster.view.Load().Cluster {
-		return s.dbsize(r, args)
-	}
+func (s *session) countKeys(_ *route, args [][]byte) error {
 	return s.withConfirmedView(func(v *view) error {
 		open, err := s.cluster.openSlots(s.ctx, v)
 		if err != nil {
@@ -123,9 +120,6 @@ func (s *session) countOutside(v *view, slots []int) (count int64, err error) {
 }
 
 func (s *session) findKeys(r *route, args [][]byte) error {
-	if !s.cluster.view.Load().Cluster {
-		return s.listKeys(r, args)
-	}
 	err := s.withConfirmedView(func(v *view) error {
 		if open, err := s.cluster.openSlots(s.ctx, v); err != nil {
 			return err
