@@ -2,16 +2,20 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/cairndb/cairn/cmd/cairn/compare"
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/loss"
 	"github.com/cairndb/cairn/cmd/cairn/internal/cli/progress"
 	"github.com/cairndb/cairn/cmd/cairn/internal/remote"
+	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/indexdef"
 	"github.com/cairndb/cairn/server/wire"
 )
 
@@ -25,6 +29,7 @@ type compareCmd struct {
 	Settle             time.Duration `default:"2s" help:"Recheck a differing key for this long before reporting it."`
 	IgnoreExtra        bool          `help:"Accept keys and function libraries that exist only in the target."`
 	IgnoreUnreplicated bool          `help:"Skip delivery counts and consumers without pending entries, which Redis does not fully replicate."`
+	IgnoreIndexes      bool          `help:"Do not check that the target has the search indexes of the source."`
 	JSON               bool          `name:"json" help:"Print one JSON object per difference, then a summary."`
 	passwordFlag       `embed:"" set:"password_help=Authenticate with this password at addresses that are not URLs."`
 
@@ -45,7 +50,7 @@ type sideFlags struct {
 
 // Help is shown by "cairn compare --help".
 func (compareCmd) Help() string {
-	return `Each side can be Redis, Valkey or Cairn: a standalone server, a replica or any node of a cluster. All databases and function libraries are compared by type, value and expiry time. Keys that differ are rechecked, so both sides can stay online. The exit code is 0 only if everything was verified to be equal.
+	return `Each side can be Redis, Valkey or Cairn: a standalone server, a replica or any node of a cluster. All databases and function libraries are compared by type, value and expiry time, and search indexes by name. Keys that differ are rechecked, so both sides can stay online. The exit code is 0 only if everything was verified to be equal.
 
   cairn compare redis://10.0.0.5:6379 7000
   cairn compare 6379 6380 --match 'user:*' --json
@@ -88,6 +93,14 @@ func (c *compareCmd) Run(out *output, access *accessFlags) error {
 		}
 	}
 	result, err := compare.Run(ctx, source, target, opts)
+	if err == nil && len(c.Match) == 0 && c.Namespace == "" && !c.IgnoreIndexes {
+		var missing []compare.Difference
+		missing, err = missingIndexes(ctx, source, target)
+		for _, d := range missing {
+			opts.OnDifference(d)
+		}
+		result.Different, result.Complete = result.Different+int64(len(missing)), err == nil
+	}
 	if !listing {
 		bar.End()
 	}
@@ -95,6 +108,29 @@ func (c *compareCmd) Run(out *output, access *accessFlags) error {
 		result.Complete, err = false, errors.New("no key matches --match")
 	}
 	return c.summarize(out.stdout, result, err)
+}
+
+// missingIndexes returns the search indexes that only the source has.
+func missingIndexes(ctx context.Context, source, target compare.Server) (missing []compare.Difference, err error) {
+	var lists [2][]indexdef.Definition
+	for i, side := range []compare.Server{source, target} {
+		err := remote.With(ctx, side.Dial, side.Addr, func(conn *wire.Conn) (err error) {
+			lists[i], err = indexdef.List(conn)
+			return err
+		})
+		if wire.IsReply(err, "") {
+			err = &loss.Error{Cause: fmt.Sprintf("the search indexes of %s cannot be listed (%v)", side.Addr, err), Option: "--ignore-indexes"}
+		}
+		if err != nil || len(lists[0]) == 0 {
+			return nil, err
+		}
+	}
+	for _, d := range lists[0] {
+		if !slices.ContainsFunc(lists[1], d.SameName) {
+			missing = append(missing, compare.Difference{Kind: compare.Missing, DB: d.DB, Index: d.Name, Detail: "only in the source"})
+		}
+	}
+	return missing, nil
 }
 
 func (c *compareCmd) options() (compare.Options, error) {

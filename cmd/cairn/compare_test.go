@@ -29,7 +29,8 @@ func TestCompare(t *testing.T) {
 			prefix + "cacert", ca.File, prefix + "cert", cert, prefix + "cert-key", key, prefix + "user", side, prefix + "password", "secret",
 		}
 	}
-	source, sourceURL, sourceFlags := start("source", "SET lost\xff v", "SET ttl v PXAT 4102444800000")
+	source, sourceURL, sourceFlags := start("source", "SET lost\xff v", "SET ttl v PXAT 4102444800000", "FT.CREATE idx SCHEMA t TEXT",
+		"ACL SETUSER blind on >secret ~* +@all -ft._list")
 	target, targetURL, targetFlags := start("target", "SET ttl v PXAT 4102444800500")
 	plain := func(args ...string) []string {
 		return append([]string{strconv.Itoa(source.Port), target.Addr(), "--settle=10ms"}, args...)
@@ -40,6 +41,9 @@ func TestCompare(t *testing.T) {
 		want string
 	}{
 		{plain(), exitFailure, `missing    db 0 "lost\xff": string only in the source`},
+		{plain(), exitFailure, `missing    db 0 search index "idx": only in the source`},
+		{plain("--ignore-indexes"), exitFailure, "1 different"},
+		{plain("--source-user=blind", "--source-password=secret"), exitFailure, "pass --ignore-indexes"},
 		{plain("--match=same", "--match=ttl"), exitOK, "compared 2 keys: no differences"},
 		{plain("--match=ttl", "--ttl-tolerance=0s"), exitFailure, "1 different, 0 unverified"},
 		{plain("--match=same", "--sample=1"), exitOK, "a sample of 1 key"},

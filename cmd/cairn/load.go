@@ -22,9 +22,10 @@ type loadCmd struct {
 	Demo         string   `placeholder:"SET" help:"Load a demo data set instead: packages (Debian's package index), gosource (the Go standard library's sources), or auto."`
 	Follow       string   `placeholder:"URL" env:"CAIRN_FOLLOW" help:"Copy a running Redis or Valkey (redis://user:password@host:port, rediss:// for TLS) and replicate its changes until Ctrl-C."`
 	Scan         bool     `help:"With --follow: copy the keys once with SCAN and DUMP, for a source that rejects replication."`
-	Replace      bool     `help:"With --follow: first delete all keys and functions of the target. With --key: overwrite existing keys that contain the record's number, #{#}."`
-	Verify       bool     `help:"With --follow: compare all keys before reporting success, instead of a sample."`
-	Partial      bool     `help:"Accept records with an empty or repeated --key, cells that cannot be read exactly, records saved by --rejects, or a JSON Lines export without its last line. Load a corrupt or truncated RDB or compressed file as far as it can be read."`
+	Replace      bool     `help:"With --follow: first delete all keys and functions of the target. With --key: overwrite existing keys that contain the record's number, #{#}. With a file of commands: let its flushes and SWAPDB affect the target's other keys."`
+	Verify       bool     `hidden:"" help:"No effect: --follow always compares all keys."`
+	NoVerify     bool     `help:"With --follow: do not compare the copy with the source, for a user who may not read it."`
+	Partial      bool     `help:"Accept records with an empty or repeated --key, cells that cannot be read exactly, records saved by --rejects, or a JSON Lines export without its last line. Load a corrupt or truncated RDB or compressed file as far as it can be read. Accept a log with commands that cannot be replayed exactly, and with --follow a source that is still written to."`
 	Overwrite    bool     `help:"Restore all keys of a rollback file, even those that have changed since the rollback."`
 	Commands     bool     `help:"Run the lines of a text as commands, even if they look like a table."`
 	Limit        int      `help:"Load at most this many records of the demo data set; 0 for all."`
@@ -45,7 +46,7 @@ func (loadCmd) Help() string {
 
 A table or a file of JSON documents needs --key, unless it has the columns key and value, as an export does. Without --key, the command lists the file's columns and suggests a key. If a key contains #{#} and exists, nothing is loaded unless --replace is set.
 
-To migrate from a running Redis or Valkey, start with --follow, wait for "live", stop the application and press Ctrl-C. The command waits for the last writes of every primary and compares the two sides; exit code 0 means that the application can start on the target. A second Ctrl-C aborts. For a rediss:// source, --cacert adds a CA, and --cert with --cert-key is the client certificate.
+To migrate from a running Redis or Valkey, start with --follow, wait for "live", stop the application and press Ctrl-C. The command compares all keys while it runs, and at the cutover those that have just changed; exit code 0 means that the application can start on the target. A second Ctrl-C aborts. For a rediss:// source, --cacert adds a CA, and --cert with --cert-key is the client certificate.
 
 With --dir, no server is involved: the command sorts the files and builds a new data directory, which is much faster. For a cluster, run it once per node with --node, and then the commands that it prints. Scripts, and most commands with keys in several slots, need an online load. To resume an interrupted load, run the same command on the same input. A server does not start on an incomplete directory.
 
@@ -96,14 +97,17 @@ func (c *loadCmd) Run(out *output, access *accessFlags) error {
 			return err
 		}
 	}
+	if c.Verify && c.NoVerify {
+		return usageError("--verify excludes --no-verify")
+	}
 	if c.Follow != "" {
 		return c.migrate(out, settings)
 	}
 	switch {
-	case c.Scan || c.Verify:
-		return usageError("--scan and --verify require --follow")
-	case c.Replace && !c.wantsDataset():
-		return usageError("--replace requires --follow or --key")
+	case c.Scan || c.Verify || c.NoVerify:
+		return usageError("--scan, --verify and --no-verify require --follow")
+	case c.Replace && c.Demo != "":
+		return usageError("--replace excludes --demo")
 	}
 	return c.advise(out, settings, c.loadOnline(out, settings))
 }
@@ -127,6 +131,7 @@ func (c *loadCmd) loadOnline(out *output, access wire.Access) error {
 	if err != nil {
 		return err
 	}
+	in.left.Loss = c.losses(out)
 	l, err := c.connect(ctx, access)
 	if err != nil {
 		return err

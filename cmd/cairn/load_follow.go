@@ -10,10 +10,16 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/loss"
 	"github.com/cairndb/cairn/cmd/cairn/internal/cli/progress"
 	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/load"
 	"github.com/cairndb/cairn/server/wire"
 )
+
+// losses returns the losses that the user accepts for a file of keys or commands, or a migration.
+func (c *loadCmd) losses(out *output) *loss.Policy {
+	return out.policy(map[loss.Option]bool{loss.NoVerify: c.NoVerify, loss.Partial: c.Partial, loss.Replace: c.Replace})
+}
 
 // migrate copies a running server.
 func (c *loadCmd) migrate(out *output, access wire.Access) error {
@@ -26,7 +32,7 @@ func (c *loadCmd) migrate(out *output, access wire.Access) error {
 	if err != nil {
 		return err
 	}
-	m := &load.Migration{Source: source, Target: access.Endpoint(addr), Replace: c.Replace, Verify: c.Verify, Namespace: c.Namespace}
+	m := &load.Migration{Source: source, Target: access.Endpoint(addr), Replace: c.Replace, Namespace: c.Namespace, Loss: c.losses(out)}
 	if c.Scan {
 		return scanSource(m, out)
 	}
@@ -82,7 +88,11 @@ func followSource(m *load.Migration, out *output) error {
 	if err := session.Cutover(); err != nil {
 		return err
 	}
-	fmt.Fprintf(out.stdout, "The target has all data that %s had at the cutover.\n", m.Source)
+	if m.Loss.Accepts(loss.NoVerify) {
+		fmt.Fprintf(out.stdout, "The target has replayed all writes that %s had at the cutover.\n", m.Source)
+	} else {
+		fmt.Fprintf(out.stdout, "The target has all data that %s had at the cutover.\n", m.Source)
+	}
 	return nil
 }
 

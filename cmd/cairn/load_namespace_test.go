@@ -29,8 +29,8 @@ func TestLoadIntoNamespace(t *testing.T) {
 	}
 	cairn(t, exitOK, "load", target, dump, "--namespace=one")
 	cairn(t, exitOK, "load", target, "--follow=redis://"+source.Addr(), "--scan", "--namespace=two")
-	mentions(t, cairn(t, exitFailure, "load", target, log, "--namespace=two", "--dry-run"), "1 of 4 commands failed")
-	mentions(t, cairn(t, exitFailure, "load", target, log, "--namespace=two"), "outside the namespace")
+	mentions(t, cairn(t, exitFailure, "load", target, log, "--namespace=two", "--replace", "--dry-run"), "1 of 4 commands failed")
+	mentions(t, cairn(t, exitFailure, "load", target, log, "--namespace=two", "--replace"), "outside the namespace")
 	mentions(t, cairn(t, exitOK, "compare", source.Addr(), target, "--namespace=one"), "3 keys")
 	mentions(t, cairn(t, exitFailure, "compare", source.Addr(), target, "--namespace=two", "--settle=1ms"), "5 different")
 	mentions(t, cairn(t, exitFailure, "compare", source.Addr(), target, "--namespace=two", "--settle=1ms", "--match=z"), `"z": string only in the target`)

@@ -35,7 +35,7 @@ const minLoadMemory = 64 << 20
 
 // build runs an offline load.
 func (c *loadCmd) build(out *output) error {
-	if c.Addr != "" || c.Follow != "" || c.Demo != "" || c.Limit != 0 || c.Scan || c.Replace || c.Verify {
+	if c.Addr != "" || c.Follow != "" || c.Demo != "" || c.Limit != 0 || c.Scan || c.Replace && c.wantsDataset() || c.Verify || c.NoVerify {
 		return usageError("--dir loads files without a server, so it excludes --addr, --demo, --follow (or CAIRN_FOLLOW) and their options")
 	}
 	o, conf, err := c.bulkOptions()
@@ -86,7 +86,10 @@ func (c *loadCmd) offlineInputs(out *output) (inputs []*load.Input, err error) {
 		if err != nil {
 			return nil, err
 		}
-		in.Left.AllowPartial = c.Partial
+		in.Left.AllowPartial, in.Left.Loss = c.Partial, c.losses(out)
+		if len(inputs) > 0 {
+			in.FollowsOthers()
+		}
 		inputs = append(inputs, in)
 	}
 	return inputs, nil

@@ -108,7 +108,7 @@ func TestOfflineLoadMatchesOnline(t *testing.T) {
 	// Import mode keeps the node from deleting expired keys between two files.
 	online, failed := testnode.StartCairn(t, "--import-mode", "yes"), 0
 	for _, file := range files {
-		_, _, stderr := runCommand("load", file, "--addr", online.Addr())
+		_, _, stderr := runCommand("load", file, "--addr", online.Addr(), "--replace")
 		if _, summary, ok := strings.Cut(stderr, "cairn: "); ok {
 			n, _ := strconv.Atoi(strings.Fields(summary)[0])
 			failed += n
@@ -116,11 +116,21 @@ func TestOfflineLoadMatchesOnline(t *testing.T) {
 	}
 	do(t, online.Port, "CONFIG", "SET", "import-mode", "no")
 	dir := filepath.Join(t.TempDir(), "data")
-	out := cairn(t, exitFailure, append([]string{"load", "--dir", dir, "--memory", "64mb"}, files...)...)
+	out := cairn(t, exitFailure, append([]string{"load", "--dir", dir, "--memory", "64mb", "--replace"}, files...)...)
 	if want := fmt.Sprintf("cairn: %d commands or values failed", failed); !strings.Contains(out, want) {
 		t.Errorf("%q is missing from:\n%s", want, out)
 	}
 	requireSameData(t, online, serveChecked(t, dir))
+}
+
+// TestOfflineFlushSparesEarlierFiles loads the append-only files of two shards.
+func TestOfflineFlushSparesEarlierFiles(t *testing.T) {
+	testnode.Parallel(t)
+	first := commandFile(t, [][]string{{"SET", "first", "1"}})
+	second := commandFile(t, [][]string{{"SET", "trial", "1"}, {"FLUSHALL"}, {"SET", "second", "2"}})
+	dir := filepath.Join(t.TempDir(), "data")
+	cairn(t, exitOK, "load", "--dir", dir, "--memory", "64mb", first, second)
+	answers(t, "after the load", serveDir(t, dir), "MGET first trial second", `*[$"1" $null $"2"]`)
 }
 
 // TestOfflineLoadOfSnapshot builds a cluster and a single node from an RDB file. The log of such a

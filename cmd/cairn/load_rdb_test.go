@@ -312,7 +312,7 @@ func TestLoadDatabasesIntoCluster(t *testing.T) {
 	nodes := testnode.StartCluster(t, 2, "--cluster-databases", "4")
 	path := filepath.Join(t.TempDir(), "commands")
 	// foo is in a slot of the second node. bar and hello are in two different slots of the first.
-	commands := "SET foo lost\nSELECT 2\nSET foo lost\nSELECT 9\nSET foo lost\nFLUSHALL\n" +
+	commands := "SET foo lost\nSELECT 2\nSET foo lost\nFLUSHALL\nSELECT 9\nSET foo lost\n" +
 		"SELECT 0\nSET foo zero\nMSET bar 0 hello 0\nSELECT 3\nSET foo three\nMSET bar 3 hello 3\nSELECT 2\nSET foo lost\nFLUSHDB\n" +
 		"SELECT 3\nCOPY foo bar DB 1\nCOPY foo hello DB 3 REPLACE\nCOPY foo bar DB 0\nMOVE foo 2\n"
 	if err := os.WriteFile(path, []byte(commands), 0o600); err != nil {

@@ -103,7 +103,11 @@ func (m *move) rdb() error {
 	})
 }
 
-func (m *move) aofDirectory() error { return m.loadFiles(m.copyAOF) }
+// acceptLog loads a log with commands that may have other results, such as an exact XTRIM … ACKED.
+// The writer avoids the forms that do.
+const acceptLog = "--partial"
+
+func (m *move) aofDirectory() error { return m.loadFiles(m.copyAOF, acceptLog) }
 
 // aofFile joins the base and the increments into one file, as Redis wrote it before 7.0.
 func (m *move) aofFile() error {
@@ -119,7 +123,7 @@ func (m *move) aofFile() error {
 		path := filepath.Join(m.TempDir(), "appendonly.aof")
 		m.must(os.WriteFile(path, joined, 0o600))
 		return path
-	})
+	}, acceptLog)
 }
 
 // copyAOF copies a node's AOF directory. The node is paused, because it logs expiries at any time.
@@ -132,9 +136,9 @@ func (m *move) copyAOF(n *testnode.Node) string {
 }
 
 // loadFiles loads one file or directory for each node of the source.
-func (m *move) loadFiles(export func(*testnode.Node) string) error {
+func (m *move) loadFiles(export func(*testnode.Node) string, args ...string) error {
 	for _, n := range m.source.nodes {
-		if err := m.wait(m.start(export(n))); err != nil {
+		if err := m.wait(m.start(append(args, export(n))...)); err != nil {
 			return err
 		}
 	}

@@ -53,6 +53,12 @@ type Options struct {
 	// Match limits the comparison to the keys that match any of these glob patterns, and excludes
 	// function libraries.
 	Match []string
+	// Keys, unless nil, limits the comparison to the keys with these names, in all databases.
+	Keys []string
+	// SkipFunctions excludes function libraries.
+	SkipFunctions bool
+	// SkipEntries excludes the entries of streams, but not their consumer groups.
+	SkipEntries bool
 	// Namespace is a prefix "{TAG}", without glob characters, that the keys have on the target. Its
 	// other keys and function libraries are ignored. Match and Difference omit the prefix.
 	Namespace string
@@ -67,6 +73,9 @@ type Options struct {
 	Settle time.Duration
 	// OnDifference, if set, receives every difference. Calls are serialized.
 	OnDifference func(Difference)
+	// OnGroups, if set, receives the names of streams that have consumer groups. It is called from
+	// several goroutines.
+	OnGroups func(key string)
 	// Progress, if set, receives the number of keys compared so far. Calls are serialized.
 	Progress func(keys int64)
 }
@@ -86,6 +95,17 @@ type comparison struct {
 // Run compares target with source. An error means that the comparison is incomplete; the Result
 // then holds what was found before the error, and its Equal method returns false.
 func Run(ctx context.Context, source, target Server, opts Options) (Result, error) {
+	c := newComparison(source, target, opts)
+	err := c.run(ctx)
+	if ctx.Err() != nil {
+		// Report the cancellation, not the errors of the connections that it closed.
+		err = context.Cause(ctx)
+	}
+	c.result.Complete = err == nil
+	return c.result, err
+}
+
+func newComparison(source, target Server, opts Options) *comparison {
 	opts.Settle = cmp.Or(opts.Settle, DefaultSettle)
 	c := &comparison{
 		opts:     opts,
@@ -97,13 +117,7 @@ func Run(ctx context.Context, source, target Server, opts Options) (Result, erro
 	for _, pattern := range opts.Match {
 		c.patterns = append(c.patterns, glob.Compile(pattern))
 	}
-	err := c.run(ctx)
-	if ctx.Err() != nil {
-		// Report the cancellation, not the errors of the connections that it closed.
-		err = context.Cause(ctx)
-	}
-	c.result.Complete = err == nil
-	return c.result, err
+	return c
 }
 
 func (c *comparison) run(ctx context.Context) error {
@@ -112,7 +126,7 @@ func (c *comparison) run(ctx context.Context) error {
 	if err := control.connect(); err != nil {
 		return err
 	}
-	if len(c.patterns) == 0 {
+	if len(c.patterns) == 0 && !c.opts.SkipFunctions {
 		if err := control.compareFunctions(); err != nil {
 			return err
 		}
@@ -129,6 +143,9 @@ func (c *comparison) run(ctx context.Context) error {
 	}
 	group.Go(func() error {
 		defer close(batches)
+		if c.opts.Keys != nil {
+			return c.enumerateNamed(ctx, batches)
+		}
 		if err := c.enumerate(ctx, c.source, batches); err != nil || c.opts.IgnoreExtra {
 			return err
 		}

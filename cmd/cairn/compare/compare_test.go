@@ -343,7 +343,7 @@ func TestDeniedCommands(t *testing.T) {
 		return Server{source.Addr(), wire.Endpoint{User: "u", Password: "pw"}.Dial}
 	}
 	for _, rule := range []string{
-		"-info -dbsize", "-info -select", "-scan", "-select", "-type", "-exists", "-pexpiretime", "-hpexpiretime", "-getrange", "-sscan",
+		"-info -dbsize", "-info -select", "-scan", "-select", "-type", "-exists", "-pexpiretime -pttl", "-hpexpiretime", "-getrange", "-sscan",
 		"-xpending", "-function", "resetkeys ~a",
 	} {
 		result, err := Run(t.Context(), as("+@all "+rule), server(target), Options{})

@@ -55,6 +55,30 @@ func (c *comparison) enumerate(ctx context.Context, s *side, batches chan<- batc
 	return fmt.Errorf("%s: slots were still moving between nodes after %d scans", s.role, maxSweeps)
 }
 
+// enumerateNamed sends Options.Keys for each database in which either side has keys.
+func (c *comparison) enumerateNamed(ctx context.Context, batches chan<- batch) error {
+	e := &enumerator{comparison: c, client: newClient(ctx, c.source), batches: batches}
+	defer e.client.close()
+	target := newClient(ctx, c.target)
+	defer target.close()
+	used := map[int]int64{}
+	for _, client := range []*client{e.client, target} {
+		for _, addr := range client.layout.Load().nodes {
+			counts, err := client.keyCounts(addr)
+			if err != nil {
+				return err
+			}
+			maps.Copy(used, counts)
+		}
+	}
+	for db := range used {
+		if err := e.send(db, c.opts.Keys); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // sweep scans the pending slots, and removes those from the set that it has covered completely.
 //
 // A key that migrates could be missed if its new node were scanned before its old one. Therefore

@@ -229,7 +229,9 @@ func optional(command string, reply wire.Value) bool {
 	switch command {
 	case "MEMORY": // only sizes the pages
 		return true
-	case "PEXPIRETIME", "HPEXPIRETIME", "SPEXPIRETIME": // older servers lack the feature
+	case "PEXPIRETIME": // PTTL replaces it
+		return isUnknownCommand(reply) || reply.Code() == "NOPERM"
+	case "HPEXPIRETIME", "SPEXPIRETIME": // older servers lack the feature
 		return isUnknownCommand(reply)
 	case "TS.GET": // older servers lack LATEST
 		return wire.IsReply(reply.Err(), "ERR wrong number of arguments")

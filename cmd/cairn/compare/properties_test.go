@@ -32,6 +32,10 @@ func TestModuleProperties(t *testing.T) {
 		{name: "bloom", both: "BF.ADD @ a"},
 		{name: "error-rate", source: "BF.RESERVE @ 0.1 2", target: "BF.RESERVE @ 0.01 2", kind: Value},
 		{name: "decay", source: "TOPK.RESERVE @ 1 8 7 0.9", target: "TOPK.RESERVE @ 1 8 7 0.8", kind: Value},
+		{name: "equal-top", both: "TOPK.RESERVE @ 1 8 7 0.9; TOPK.ADD @ a"},
+		{name: "buckets", both: "TOPK.RESERVE @ 1 5000 1 0.9; TOPK.INCRBY @ a 9", source: "TOPK.ADD @ b", target: "TOPK.ADD @ c", kind: Value},
+		{name: "equal-counters", both: "CMS.INITBYDIM @ 1000000 1; CMS.INCRBY @ a 1"},
+		{name: "counters", both: "CMS.INITBYDIM @ 1000000 1", source: "CMS.INCRBY @ a 1", target: "CMS.INCRBY @ b 1", kind: Value},
 		{name: "empty-digest", both: "TDIGEST.CREATE @"},
 	} {
 		exec(t, source, strings.ReplaceAll(p.both+";"+p.source, "@", p.name))

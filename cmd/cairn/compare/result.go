@@ -21,17 +21,21 @@ const (
 	Unverified Kind = "unverified" // the key could not be compared, or never stopped changing
 )
 
-// Difference is the first difference that was found in one key or function library.
+// Difference is the first difference that was found in one key, function library or search index.
 type Difference struct {
 	Kind    Kind
 	DB      int
 	Key     string // arbitrary bytes
 	Library string // set instead of DB and Key for a function library
+	Index   string // set instead of Key for a search index
 	Detail  string // printable ASCII
 }
 
 // String formats the difference as one line of printable ASCII.
 func (d Difference) String() string {
+	if d.Index != "" {
+		return fmt.Sprintf("%-10s db %d search index %s: %s", d.Kind, d.DB, quote(d.Index), d.Detail)
+	}
 	if d.Library != "" {
 		return fmt.Sprintf("%-10s library %s: %s", d.Kind, quote(d.Library), d.Detail)
 	}
@@ -47,10 +51,13 @@ func (d Difference) MarshalJSON() ([]byte, error) {
 		Key       *string `json:"key,omitempty"`
 		KeyBase64 string  `json:"key_base64,omitempty"`
 		Library   string  `json:"library,omitempty"`
+		Index     string  `json:"index,omitempty"`
 		Detail    string  `json:"detail"`
-	}{Kind: d.Kind, Library: d.Library, Detail: d.Detail}
+	}{Kind: d.Kind, Library: d.Library, Index: d.Index, Detail: d.Detail}
 	switch {
 	case d.Library != "":
+	case d.Index != "":
+		out.DB = &d.DB
 	case utf8.ValidString(d.Key):
 		out.DB, out.Key = &d.DB, &d.Key
 	default:

@@ -1,10 +1,15 @@
 package compare
 
 import (
+	"crypto/sha256"
+	"io"
 	"maps"
 	"slices"
-	"strconv"
 
+	"github.com/cairndb/cairn/engine/rdb"
+	"github.com/cairndb/cairn/engine/types"
+	_ "github.com/cairndb/cairn/engine/types/countmin" // registers the type for rdb.OpenBare
+	_ "github.com/cairndb/cairn/engine/types/topk"     // likewise
 	"github.com/cairndb/cairn/server/wire"
 )
 
@@ -21,19 +26,55 @@ func (p *probe) sameReply(subject string, read command) (wire.Value, *finding) {
 	return a, f
 }
 
-// compareCountMin compares the estimates for a fixed set of items. No command but DUMP returns the
-// counters.
-func (p *probe) compareCountMin([2]int64) *finding {
-	query := command{"CMS.QUERY", p.key}
-	for i := range pageElements {
-		query = append(query, strconv.Itoa(i))
+// compareCounters compares the array of a sketch, which no command but DUMP returns. It is the
+// first string among the fields of the payload.
+func (p *probe) compareCounters() *finding {
+	p.weight = roundBytes
+	replies, f := p.both(command{"DUMP", p.key})
+	if f != nil {
+		return f
 	}
-	p.resize(0, pageElements)
-	_, f := p.sameReply("estimates", query)
-	return f
+	var sums [2][]byte
+	for side, r := range replies {
+		if sums[side] = hashFirstString(r[0].Text); sums[side] == nil {
+			return &finding{Unverified, roles[side] + ": unexpected reply to DUMP"}
+		}
+	}
+	if !slices.Equal(sums[src], sums[dst]) {
+		return &finding{Value, "the counters differ"}
+	}
+	return nil
 }
 
-// compareTopK compares the list. Items with the same count have no fixed order.
+func hashFirstString(payload string) []byte {
+	if module, _ := rdb.ModuleOf(payload); module == "" {
+		return nil
+	}
+	v, _, err := rdb.OpenBare([]byte(payload), maxElementBytes)
+	if err != nil {
+		return nil
+	}
+	for fields := v.Fields(); fields.Err() == nil; {
+		switch fields.Peek() {
+		case types.RDBInteger:
+			fields.Uint()
+		case types.RDBFloat64:
+			fields.Float64()
+		default:
+			hash := sha256.New()
+			_, content := fields.Stream()
+			if _, err := io.Copy(hash, content); err == nil && fields.Err() == nil {
+				return hash.Sum(nil)
+			}
+			return nil
+		}
+	}
+	return nil
+}
+
+func (p *probe) compareCountMin([2]int64) *finding { return p.compareCounters() }
+
+// compareTopK compares the list and the buckets. Items with the same count have no fixed order.
 func (p *probe) compareTopK([2]int64) *finding {
 	replies, f := p.both(command{"TOPK.LIST", p.key, "WITHCOUNT"})
 	if f != nil {
@@ -52,7 +93,7 @@ func (p *probe) compareTopK([2]int64) *finding {
 			return differ(Value, "count of "+excerpt(item), both[src], both[dst])
 		}
 	}
-	return nil
+	return p.compareCounters()
 }
 
 // compareDigest compares the exact properties of a t-digest. Its centroids, and therefore its other

@@ -35,9 +35,14 @@ func (p *probe) compareStream(length [2]int64) *finding {
 	if f := compareNames("consumer group ", groups); f != nil {
 		return f
 	}
-	read := func(start, count string) command { return command{"XRANGE", p.key, start, "+", "COUNT", count} }
-	if f := p.compareByID("entry", length[src], read, compareEntries); f != nil {
-		return f
+	if len(groups[src]) > 0 && p.opts.OnGroups != nil {
+		p.opts.OnGroups(p.key)
+	}
+	if !p.opts.SkipEntries {
+		read := func(start, count string) command { return command{"XRANGE", p.key, start, "+", "COUNT", count} }
+		if f := p.compareByID("entry", length[src], read, compareEntries); f != nil {
+			return f
+		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(groups[src])) {
 		if f := p.compareGroup(name, [2]record{groups[src][name], groups[dst][name]}); f != nil {

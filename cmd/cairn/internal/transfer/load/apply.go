@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/cairndb/cairn/engine/rdb"
 	"github.com/cairndb/cairn/server/wire"
@@ -54,6 +55,12 @@ type applier struct {
 	missing error // why the target cannot select db
 
 	observer Observer
+
+	// These fields describe what the target had before the load, which a flush must spare.
+	ownLibraries     []string
+	listedLibraries  bool // ownLibraries is set, for a file
+	librariesUnknown bool // the target denies their list
+	ownIndexes       bool
 }
 
 // nonDataCommands are the commands of a replication stream that change no data.
@@ -167,6 +174,12 @@ func (a *applier) broadcast(args []string) error {
 	if a.l.Namespace != "" {
 		return a.l.addLibraries(args)
 	}
+	if strings.EqualFold(args[0], "FUNCTION") {
+		var err error
+		if args, err = a.confineFunction(args); err != nil || args == nil {
+			return err
+		}
+	}
 	if a.shard != nil {
 		args = idempotentFunction(args)
 	}
@@ -185,7 +198,7 @@ func (a *applier) broadcast(args []string) error {
 func (a *applier) flush(db int, args []string) error {
 	a.observe(args)
 	switch {
-	case a.shard != nil || a.l.Namespace != "":
+	case a.shard != nil || a.l.Namespace != "" || a.ownIndexes:
 		return a.l.wipe(a.shard, db)
 	case a.l.topology.Cluster:
 		return a.l.callAll(max(db, 0), args...)

@@ -113,17 +113,6 @@ func TestScanRejectsIncompleteSource(t *testing.T) {
 	wantError(t, migration(t, renamed.Addr(), target).scan(t), "left out")
 }
 
-// TestDenialKeepsDifferences checks that a sample that an ACL cuts short still reports the
-// differences found so far.
-func TestDenialKeepsDifferences(t *testing.T) {
-	testnode.Parallel(t)
-	source, target := startRedis(t), startRedis(t)
-	run(t, source, "ACL SETUSER limited on >pw ~* +@all -type", "SET k v", "FUNCTION LOAD "+library)
-	s := migration(t, "limited:pw@"+source.Addr(), target).live(t)
-	run(t, target, "FUNCTION FLUSH")
-	wantError(t, s.Cutover(), "does not match")
-}
-
 // TestFollowStreamState has released entries and IDMPAUTO IDs in both the snapshot and the stream.
 func TestFollowStreamState(t *testing.T) {
 	testnode.Parallel(t)

@@ -8,24 +8,28 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/loss"
 	"github.com/cairndb/cairn/engine/wake"
 )
 
 // cutoverTimeout is how long a cutover waits for a source that neither answers nor sends anything.
 const cutoverTimeout = 15 * time.Second
 
+// quietPeriod is how long a source must be without writes to count as stopped.
+const quietPeriod = time.Second
+
 const retryInterval = 250 * time.Millisecond
 
 var errIncomplete = errors.New("stopped before the copy was complete")
 
-// Cutover ends the session. It returns nil only if the target has executed every write that the
-// source had acknowledged when Cutover was called, and a comparison has found no difference:
+// Cutover ends the session. It returns nil only if the source's clients have stopped, the target
+// has executed all their writes, and each key has been compared since it last changed:
 //
 //  1. Ask each primary for its offset, and wait until the target has executed the stream up to it,
-//     and has made that durable.
-//  2. Check that no slot has moved, no command has failed and no expiry has interfered.
-//  3. Compare. Replication continues meanwhile, so that keys that still change can be rechecked.
-//  4. Check that none of the copies has failed or restarted since step 1.
+//     and has made that durable. Check that no slot has moved and no command has failed.
+//  2. Repeat that until the source has had no write for quietPeriod.
+//  3. Compare the pending keys, and copy those that differ again.
+//  4. Repeat step 1. Go back to step 2 if a key differed or was written.
 func (s *Session) Cutover() error {
 	err := context.Cause(s.ctx)
 	if err == nil {
@@ -56,6 +60,53 @@ func (s *Session) cutover(ctx context.Context) error {
 		return errIncomplete
 	}
 	s.Log("cutover: waiting for the source's last writes (press Ctrl-C again to abort)")
+	if err := s.awaitQuiet(ctx); err != nil {
+		return err
+	}
+	if s.verifier == nil {
+		return s.checkEvictions(ctx, &s.plan)
+	}
+	return s.verifier.conclude(ctx)
+}
+
+// awaitQuiet drains the streams until the source has stopped receiving writes, or the user accepts
+// the loss of further ones.
+func (s *Session) awaitQuiet(ctx context.Context) error {
+	for waits := 0; ; waits++ {
+		start := time.Now()
+		if err := s.drain(ctx); err != nil {
+			return err
+		}
+		last := s.lastWrite.Load()
+		if last == nil || start.Sub(*last) >= quietPeriod {
+			return nil
+		}
+		if waits > 0 { // the writes that the first drain finds may precede the cutover
+			if err := s.tolerateWrites(); err != nil || s.Loss.Accepts(loss.Partial) {
+				return err
+			}
+		}
+		if wake.Sleep(ctx, time.Until(last.Add(quietPeriod))) != nil {
+			return context.Cause(ctx)
+		}
+	}
+}
+
+// tolerateWrites is called when the source has received a write during the cutover. It gives the
+// user s.timeout to stop the remaining clients.
+func (s *Session) tolerateWrites() error {
+	if s.writingSince.IsZero() && !s.Loss.Accepts(loss.Partial) {
+		s.writingSince = time.Now()
+		s.Log("the source is still receiving writes; waiting up to %v for its clients to stop", s.timeout)
+	}
+	if time.Since(s.writingSince) < s.timeout {
+		return nil
+	}
+	return s.Loss.Check(loss.Partial, "the source is still receiving writes, and the target lacks those after the cutover")
+}
+
+// drain waits until the writes that the source has acknowledged are durable on the target.
+func (s *Session) drain(ctx context.Context) error {
 	if err := s.awaitAgreement(ctx); err != nil {
 		return err
 	}
@@ -75,20 +126,55 @@ func (s *Session) cutover(ctx context.Context) error {
 	if err := s.awaitAgreement(ctx); err != nil {
 		return err
 	}
-	uncertainty := s.checkCopies(ctx, copies)
-	if uncertainty != nil && !errors.Is(uncertainty, errUnproven) {
-		return uncertainty
-	}
-	before := s.writes.Load()
-	first := s.followers[0]
-	err := s.compare(ctx, first.link.state().addr, first.loader.Load().Primaries()[0], &s.plan, uncertainty)
-	if s.writes.Load() != before {
-		s.Log("warning: the source is still receiving writes; those after the cutover are not copied")
-	}
-	if err != nil {
+	switch err := s.checkCopies(ctx, copies); {
+	case !errors.Is(err, errUnproven):
 		return err
+	case s.verifier == nil:
+		return s.Loss.Check(loss.NoVerify, "%v", err)
 	}
-	return ignoreErr(s.checkCopies(ctx, copies), errUnproven)
+	// A write to a key that has expired too early makes it pending, and a failover of the target
+	// repeats the comparison of all keys.
+	return nil
+}
+
+// conclude runs the steps of a cutover that follow the first quiet period.
+func (v *liveVerifier) conclude(ctx context.Context) error {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	s := v.session
+	for repairs := 0; ; {
+		before, kind := s.lastWrite.Load(), repairKind(repairs)
+		out, err := v.advance(ctx, kind)
+		if err == nil {
+			err = s.drain(ctx)
+		}
+		if err != nil {
+			return err
+		}
+		if s.lastWrite.Load() != before {
+			if err := s.tolerateWrites(); err != nil {
+				return err
+			}
+			if !s.Loss.Accepts(loss.Partial) {
+				if err := s.awaitQuiet(ctx); err != nil {
+					return err
+				}
+				continue
+			}
+			out.differing = out.stable // keys that keep changing may never match
+		}
+		switch holds, err := v.holds(ctx); {
+		case err != nil:
+			return err
+		case holds && out.differing == 0:
+			return v.finish(ctx)
+		case kind == lastPass && out.differing > 0:
+			return v.mismatch(out)
+		case kind == lastPass:
+			return errors.New("the copy is not verified: flushes, evictions or failovers keep interrupting the comparison")
+		}
+		repairs++
+	}
 }
 
 // awaitAgreement waits until the primaries of a source cluster agree on the topology, and checks

@@ -11,6 +11,7 @@ import (
 // reject some of them in a real load.
 func (l *Loader) DryRun(source Records, show func(read int64)) (read, failed int64, err error) {
 	stopProgress := l.startProgress(show)
+	l.describeTarget()
 	a := &dryApplier{l: l}
 	l.restore.dryRun = true
 	err = source(func(args []string) error { return cmp.Or(a.check(args), context.Cause(l.ctx)) })

@@ -36,6 +36,7 @@ type commandReader struct {
 	start   int64 // offset of the last command read
 	line    int   // number of the last line, while all commands are inline
 	sawRESP bool  // a RESP command has been read
+	logged  bool  // the first command was SELECT in RESP, as in a server's log
 	left    *LeftOut
 }
 
@@ -44,7 +45,7 @@ func (r *commandReader) each(yield func([]string) error) error {
 	if r.left != nil {
 		r.left.position = func() string { return r.name + ", " + r.location() }
 	}
-	for {
+	for first := true; ; first = false {
 		args, err := r.next()
 		switch {
 		case errors.Is(err, io.EOF):
@@ -60,8 +61,11 @@ func (r *commandReader) each(yield func([]string) error) error {
 		if r.left != nil && r.left.replay && strings.EqualFold(args[0], "FUNCTION") {
 			args = idempotentFunction(args)
 		}
-		if r.sawRESP && usesClock(args) {
-			r.left.addRemark(clockWarning, false)
+		r.logged = r.logged || first && r.sawRESP && args[0] == "SELECT"
+		if r.left != nil && r.sawRESP && (r.logged || r.left.replay) {
+			if err := r.left.checkReplayable(args); err != nil {
+				return fmt.Errorf("%s, %s: %w", r.name, r.location(), err)
+			}
 		}
 		if err := yield(args); err != nil {
 			return err
@@ -223,6 +227,40 @@ func unexpected(err error) error {
 // OpenFile opens a file of commands, an RDB file, JSON Lines, CSV, or the files that the manifest
 // of an append-only directory lists.
 func OpenFile(path string, left *LeftOut) (Records, error) {
+	records, err := openParts(path, left)
+	if err != nil {
+		return nil, err
+	}
+	if info, err := os.Stat(path); err != nil || !info.IsDir() && !info.Mode().IsRegular() || dataset.Ext(path) == ".rdb" {
+		return confine(records, nil, left), nil
+	}
+	return confine(records, func() Records { return reread(path, left) }, left), nil
+}
+
+// errNoCommands ends a further reading of an export.
+var errNoCommands = errors.New("the file has no commands")
+
+// reread returns another reading of a file of commands, which does not count in left.
+func reread(path string, left *LeftOut) Records {
+	return func(yield func([]string) error) error {
+		again := &LeftOut{Commands: left.Commands, Encoding: left.Encoding, Chunks: true, Loss: left.Loss, now: left.now}
+		records, err := openParts(path, again)
+		if err != nil {
+			return err
+		}
+		return records(func(args []string) error {
+			if again.Export {
+				return errNoCommands
+			}
+			if left.interrupted != nil && left.interrupted() != nil {
+				return left.interrupted()
+			}
+			return yield(args)
+		})
+	}
+}
+
+func openParts(path string, left *LeftOut) (Records, error) {
 	info, err := os.Stat(path)
 	if err != nil {
 		return nil, err
@@ -298,12 +336,18 @@ const StandardInputName = "the input"
 // StandardInput returns the records of standard input. Nothing is read until they are iterated.
 func StandardInput(ctx context.Context, left *LeftOut) Records {
 	return func(yield func([]string) error) error {
-		each, err := openRecords(StandardInputName, Interruptible(ctx, os.Stdin), left)
+		return openPipe(StandardInputName, Interruptible(ctx, os.Stdin), left)(yield)
+	}
+}
+
+func openPipe(name string, in io.Reader, left *LeftOut) Records {
+	return confine(func(yield func([]string) error) error {
+		each, err := openRecords(name, in, left)
 		if err != nil {
 			return err
 		}
 		return each(yield)
-	}
+	}, nil, left)
 }
 
 // ErrNoManifest reports a directory that can be loaded only as a Dataset.

@@ -21,12 +21,16 @@ type Session struct {
 	followers []*follower
 	imports   *importSwitch
 	timeout   time.Duration // see cutoverTimeout
+	verifier  *liveVerifier // nil if the user does without the comparison
 
 	ctx    context.Context
 	cancel context.CancelCauseFunc
 	wg     sync.WaitGroup
 
-	writes atomic.Int64 // number of replicated commands, excluding backgroundCommands
+	// lastWrite is when the latest command other than backgroundCommands was read.
+	lastWrite atomic.Pointer[time.Time]
+	// writingSince is when the cutover first noticed that the source is still being written to.
+	writingSince time.Time
 
 	emptying sync.Mutex
 	emptied  bool
@@ -41,23 +45,25 @@ func (m *Migration) Follow(ctx context.Context) (*Session, error) {
 	if err != nil {
 		return nil, err
 	}
-	p, err := m.prepare(ctx, &t)
+	p, err := m.prepare(ctx, &t, true)
 	if err != nil {
 		return nil, err
 	}
-	p.replicated = true
+	if err := m.rehearseCutover(ctx, &p); err != nil {
+		return nil, err
+	}
 	if err := m.checkReplace(ctx, p); err != nil {
 		return nil, err
 	}
 	s := &Session{Migration: m, plan: p, initial: t, timeout: cutoverTimeout, current: p.source, imports: &importSwitch{endpoint: m.Target}}
 	s.ctx, s.cancel = context.WithCancelCause(ctx)
-	for i, shard := range p.source.Shards {
+	if m.verifies() {
+		s.verifier = newLiveVerifier(s)
+	}
+	for _, shard := range p.source.Shards {
 		l, err := s.openTarget(s.ctx)
 		if err != nil {
 			return nil, s.close(err)
-		}
-		if cause := l.imports.unprotected.Load(); cause != nil && i == 0 {
-			m.Log("warning: %s; if keys expire during the copy, the cutover compares all keys", *cause)
 		}
 		f := &follower{session: s, link: newLink(m.Source, shard.Primary, m.Log)}
 		if p.source.Cluster {
@@ -69,8 +75,9 @@ func (m *Migration) Follow(ctx context.Context) (*Session, error) {
 	}
 	if p.source.Cluster {
 		s.spawn(s.watchSlots)
-	} else {
-		s.spawn(s.rehearseCutover)
+	}
+	if s.verifier != nil {
+		s.spawn(func() error { return s.verifier.keepUp(s.ctx) })
 	}
 	return s, nil
 }
@@ -125,12 +132,14 @@ func (s *Session) emptyOnce(l *Loader) error {
 	return err
 }
 
-// rehearseCutover warns, before the application is stopped, if the cutover would fail because the
-// source is a replica whose primary cannot be queried.
-func (s *Session) rehearseCutover() error {
-	_, err := primaryPosition(s.ctx, s.Source, s.Source.Addr, func(*wire.Conn) (position, error) { return position{}, nil })
-	if err != nil && s.ctx.Err() == nil {
-		s.Log("warning: the cutover will fail unless this is resolved: %v", err)
+// rehearseCutover returns an error if the cutover would fail because the source is a replica whose
+// primary cannot be queried.
+func (m *Migration) rehearseCutover(ctx context.Context, p *plan) error {
+	if p.source.Cluster {
+		return nil
+	}
+	if _, err := primaryPosition(ctx, m.Source, m.Source.Addr, func(*wire.Conn) (position, error) { return position{}, nil }); err != nil {
+		return fmt.Errorf("the cutover could not confirm the source's last writes: %w", err)
 	}
 	return nil
 }
@@ -194,6 +203,8 @@ func (s *Session) State() (text, phase string) {
 		text, phase = fmt.Sprintf("copying: %d commands", loaded), "copying"
 	case slices.ContainsFunc(s.followers, func(f *follower) bool { return !f.link.online.Load() }):
 		text, phase = fmt.Sprintf("no link to the source: %d commands so far", loaded), "lost"
+	case s.verifier != nil && slices.ContainsFunc(s.followers, func(f *follower) bool { return f.compared.Load() != f.link.state().copy }):
+		text, phase = fmt.Sprintf("comparing: %d keys", s.verifier.compared.Load()), "comparing"
 	case lag == 0:
 		text, phase = fmt.Sprintf("live, lag 0: %d commands", loaded), "caught up"
 	default:
@@ -208,6 +219,14 @@ func (s *Session) State() (text, phase string) {
 // copying reports whether the target lacks the snapshot of some primary.
 func (s *Session) copying() bool {
 	return slices.ContainsFunc(s.followers, func(f *follower) bool { return f.link.state().applied < 0 })
+}
+
+// copies returns the current copy of each primary.
+func (s *Session) copies() (all []*sourceCopy) {
+	for _, f := range s.followers {
+		all = append(all, f.link.state().copy)
+	}
+	return all
 }
 
 // failures counts the commands of the current copies that failed or were left out.

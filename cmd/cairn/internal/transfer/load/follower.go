@@ -8,6 +8,7 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -36,6 +37,11 @@ type follower struct {
 	link    *link
 	shard   *wire.Shard // nil unless the source is a cluster
 	loader  atomic.Pointer[Loader]
+	// compared is the copy whose keys have all been compared with the source's.
+	compared atomic.Pointer[sourceCopy]
+
+	applying sync.Mutex // held by stream, except while it reads
+	applier  *applier   // nil unless stream is running
 
 	history  string // the replication ID of the copy that the target has; "" before the first
 	filled   bool   // that copy has written to the target
@@ -141,16 +147,22 @@ func (f *follower) deleteCopy(l *Loader) error {
 	if f.shard != nil || l.Namespace != "" {
 		return l.wipe(f.shard, allDatabases)
 	}
-	if err := l.callAll(0, "FLUSHALL"); err != nil || !f.session.ownsFunctions {
+	var err error
+	if f.session.indexes { // a flush would drop them
+		err = l.wipe(nil, allDatabases)
+	} else {
+		err = l.callAll(0, "FLUSHALL")
+	}
+	if err != nil {
 		return err
 	}
-	return l.flushFunctions()
+	return l.flushFunctionsExcept(f.session.libraries)
 }
 
 // load applies a copy's snapshot and then its commands. It returns only with an error.
 func (f *follower) load(l *Loader, c *sourceCopy) error {
 	l.failed.Store(0)
-	a := &applier{l: l, live: true, shard: f.shard}
+	a := &applier{l: l, live: true, shard: f.shard, ownLibraries: f.session.libraries, ownIndexes: f.session.indexes}
 	a.refetcher = newRefetcher(f.session.Source, func() string { return f.link.state().addr })
 	defer a.refetcher.close()
 	file, err := rdb.OpenFile(c, MaxArgument)
@@ -209,13 +221,28 @@ func readError(c *sourceCopy, err error) error {
 }
 
 // backgroundCommands are the commands that a source sends even if no client writes to it.
-var backgroundCommands = []string{"PING", "ping", "PUBLISH", "SELECT", "MULTI", "EXEC", "DEL", "UNLINK", "HDEL", "SREM"}
+var backgroundCommands = []string{"SELECT", "MULTI", "EXEC", "DEL", "UNLINK", "HDEL", "SREM"}
+
+// recopy gives keys their current values on the source, between two commands of the stream.
+func (f *follower) recopy(stale []staleKey) error {
+	f.applying.Lock()
+	defer f.applying.Unlock()
+	if f.applier == nil {
+		return errIncomplete
+	}
+	return f.applier.rereader.recopy(f.applier, stale)
+}
 
 // stream applies the commands after a snapshot.
 func (f *follower) stream(a *applier, c *sourceCopy, in *bufio.Reader) error {
 	commands := &commandReader{name: "the source", in: in, sawRESP: true}
 	a.rereader = newRereader(f.session.Source, func() string { return f.link.state().addr })
 	defer a.rereader.pool.Close()
+	f.applying.Lock()
+	defer f.applying.Unlock()
+	f.applier = a
+	defer func() { f.applier = nil }()
+	verifier, swapped := f.session.verifier, false
 	for sinceUpdate := offsetUpdateInterval; ; sinceUpdate++ {
 		at := c.from + commands.offset
 		update := (in.Buffered() == 0 || sinceUpdate >= offsetUpdateInterval) && !a.multi
@@ -223,22 +250,36 @@ func (f *follower) stream(a *applier, c *sourceCopy, in *bufio.Reader) error {
 			update = in.Buffered() == 0 && at >= f.link.state().received.offset
 		}
 		if update {
+			a.rereader.release(at)
 			if err := a.rereader.refresh(a); err != nil {
 				return err
 			}
-			if err := a.l.afterReplies(func() { f.link.reached(c, at) }); err != nil {
+			outdates := swapped
+			err := a.l.afterReplies(func() {
+				if outdates { // SWAPDB names no keys, and moves them past a running comparison
+					verifier.outdated.Store(true)
+				}
+				f.link.reached(c, at)
+			})
+			if err != nil {
 				return err
 			}
-			sinceUpdate = 0
+			sinceUpdate, swapped = 0, false
 		}
+		f.applying.Unlock()
 		args, err := commands.next()
+		f.applying.Lock()
 		if err != nil {
 			return readError(c, err)
 		}
 		if len(args) == 3 && strings.EqualFold(args[0], "REPLCONF") && strings.EqualFold(args[1], "GETACK") {
 			f.link.ackRequested.Store(true)
-		} else if !slices.Contains(backgroundCommands, args[0]) {
-			f.session.writes.Add(1)
+		} else if !slices.Contains(backgroundCommands, args[0]) && !hasOption(nonDataCommands, args[0]) {
+			f.session.lastWrite.Store(new(time.Now()))
+		}
+		if verifier != nil {
+			verifier.observe(args)
+			swapped = swapped || strings.EqualFold(args[0], "SWAPDB")
 		}
 		if err := a.apply(args); err != nil {
 			return err

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/loss"
 	"github.com/cairndb/cairn/server/wire"
 	"github.com/cairndb/cairn/tools/poll"
 	"github.com/cairndb/cairn/tools/testnode"
@@ -119,6 +120,11 @@ func migration(t *testing.T, source string, target *testnode.Node) *testMigratio
 		}
 	})
 	return m
+}
+
+// accept passes the option that accepts a loss.
+func (m *testMigration) accept(option loss.Option) {
+	m.Loss = loss.NewPolicy(func(line string) { m.Log("%s", line) }, map[loss.Option]bool{option: true})
 }
 
 func (m *testMigration) log() string {

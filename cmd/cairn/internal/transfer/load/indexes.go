@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/loss"
 	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/indexdef"
 	"github.com/cairndb/cairn/engine/rdb"
 	"github.com/cairndb/cairn/engine/types"
@@ -248,7 +249,11 @@ func (s *scanner) readIndexes(conn *wire.Conn) error {
 		}
 	}
 	if !listsAliases {
-		s.l.report("warning: the source does not list the aliases of search indexes (FT.ALIASLIST); if it has any, add them with FT.ALIASADD")
+		err := s.Loss.Check(loss.Partial, "a scan cannot read the aliases, the spelling dictionaries and some options of this source's "+
+			"search indexes, which a live migration or an RDB file copies")
+		if err != nil {
+			return err
+		}
 	}
 	s.indexes = append(s.indexes, listed...)
 	return nil

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/loss"
 	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/textfile"
 )
 
@@ -27,6 +28,14 @@ type LeftOut struct {
 	Commands bool              // the user has stated that a text consists of commands
 	Encoding textfile.Encoding // of a text without a byte-order mark
 	verifier *Loader           // see VerifySnapshots
+
+	// Loss has the losses that the user accepts.
+	Loss *loss.Policy
+	// Occupied, if set, reports in which databases the target has keys; allDatabases stands for
+	// any. It is called before the first record. Without it, flushes run as written.
+	Occupied func() func(db int) bool
+	// interrupted, if set, returns an error once the load has been canceled.
+	interrupted func() error
 
 	fork *logPosition // set for a rollback file, before its first record
 

@@ -23,6 +23,7 @@ type link struct {
 	source  wire.Endpoint
 	log     func(format string, args ...any)
 	broken  int     // consecutive incomplete snapshots
+	copies  int     // the number of snapshots so far
 	dialect Dialect // of the node that was last connected
 
 	head         atomic.Int64 // the source's offset, as last seen
@@ -47,8 +48,10 @@ type sourceCopy struct {
 	*spool
 	id   string // the replication ID of the file
 	from int64  // replication offset at which the commands start
-	mark []byte
-	size int64 // size of the file, or 0 if it has an end mark
+	// number counts the copies of a link.
+	number int
+	mark   []byte
+	size   int64 // size of the file, or 0 if it has an end mark
 
 	// applied is the offset up to which the target has executed the commands, or -1 until it has
 	// all keys of the file.
@@ -268,7 +271,8 @@ func (l *link) subscribe(ctx context.Context, c *wire.Conn, copies chan<- *sourc
 }
 
 func (l *link) receiveCopy(ctx context.Context, c *wire.Conn, at position, copies chan<- *sourceCopy) error {
-	next := &sourceCopy{spool: newSpool(), id: at.id, from: at.offset}
+	l.copies++
+	next := &sourceCopy{spool: newSpool(), id: at.id, from: at.offset, number: l.copies}
 	next.applied.Store(-1)
 	l.replaceCopy(next)
 	if err := readFileHeader(c, next); err != nil {

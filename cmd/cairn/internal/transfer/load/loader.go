@@ -131,6 +131,7 @@ func (l *Loader) String() string {
 // calls show periodically with the number of commands loaded.
 func (l *Loader) Load(source Records, show func(loaded int64)) (loaded, failed int64, err error) {
 	stopProgress := l.startProgress(show)
+	l.describeTarget()
 	a := &applier{l: l}
 	err = source(a.apply)
 	a.end(err)

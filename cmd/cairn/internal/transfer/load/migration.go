@@ -6,11 +6,10 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
-	"time"
 
-	"github.com/cairndb/cairn/cmd/cairn/compare"
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/loss"
 	"github.com/cairndb/cairn/cmd/cairn/internal/remote"
+	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/indexdef"
 	"github.com/cairndb/cairn/engine/rdb"
 	"github.com/cairndb/cairn/server/wire"
 )
@@ -19,13 +18,12 @@ import (
 type Migration struct {
 	Source, Target wire.Endpoint
 	Replace        bool // delete the target's keys and functions first
-	Verify         bool // compare all keys before reporting success, not a sample
+	// Loss has the losses that the user accepts. loss.NoVerify turns off the comparison.
+	Loss *loss.Policy
 	// Namespace, if set, confines the copy and Replace to the keys with its prefix.
 	Namespace remote.Namespace
 	// Log reports events and failed commands as they occur. It is called from several goroutines.
 	Log func(format string, args ...any)
-
-	warnNodes sync.Once
 }
 
 func (m *Migration) newLoader(ctx context.Context, target wire.Endpoint) (*Loader, error) {
@@ -39,9 +37,11 @@ func (m *Migration) newLoader(ctx context.Context, target wire.Endpoint) (*Loade
 // plan is the result of the checks before a migration.
 type plan struct {
 	source wire.Topology
-	// ownsFunctions is set if all function libraries on the target will be the source's.
-	ownsFunctions bool
-	// replicated is set for Follow, whose source does not send all state of consumer groups.
+	// libraries has the names of the target's own function libraries.
+	libraries []string
+	// indexes is set if the target has search indexes of its own.
+	indexes bool
+	// replicated is set for Follow.
 	replicated bool
 	// relativeExpiry is set if the source reports TTLs instead of expiry times, as Redis does
 	// before 7.0. A key then expires later on the target, by the time that its command was in
@@ -49,14 +49,15 @@ type plan struct {
 	relativeExpiry bool
 	// unsynced is the address of a source that is a replica without its primary's data, if any.
 	unsynced string
+	// detached is the address of a source that is a replica and has lost its primary, if any.
+	detached string
 
-	started   time.Time
 	targets   []string // the target's primaries
 	evictions string   // see targetEvictions
 }
 
 // prepare checks everything that can be checked before the target is changed or the source forks.
-func (m *Migration) prepare(ctx context.Context, t *target) (plan, error) {
+func (m *Migration) prepare(ctx context.Context, t *target, replicated bool) (plan, error) {
 	m.Log("migrating from %s to %s", m.Source, m.Target)
 	source, err := sourceTopology(ctx, m.Source, m.Source.Addr)
 	if err == nil {
@@ -74,7 +75,7 @@ func (m *Migration) prepare(ctx context.Context, t *target) (plan, error) {
 	if err := t.topology.Covered(); err != nil {
 		return plan{}, fmt.Errorf("%s: %w", m.Target, err)
 	}
-	p := plan{source: source, ownsFunctions: true, started: time.Now(), targets: t.Primaries()}
+	p := plan{source: source, replicated: replicated, targets: t.Primaries()}
 	p.evictions = m.targetEvictions(ctx, p.targets)
 	identities, dbs, err := m.inspectSource(ctx, &p)
 	if err != nil {
@@ -86,7 +87,11 @@ func (m *Migration) prepare(ctx context.Context, t *target) (plan, error) {
 			if err != nil {
 				return err
 			}
-			p.ownsFunctions = m.Replace || p.ownsFunctions && !libraries.IsError() && len(libraries.Elems) == 0
+			if !m.Replace {
+				p.libraries = append(p.libraries, libraryNames(libraries)...)
+				indexes, _ := indexdef.List(conn) // it may be denied
+				p.indexes = p.indexes || len(indexes) > 0
+			}
 			return m.checkTargetNode(conn, addr, identities)
 		})
 		if err != nil {
@@ -98,7 +103,10 @@ func (m *Migration) prepare(ctx context.Context, t *target) (plan, error) {
 			return plan{}, fmt.Errorf("the source has keys in database %d: %w", db, err)
 		}
 	}
-	return p, nil
+	if err = m.checkAccess(ctx, &p); p.unsynced != "" && !errors.As(err, new(*loss.Error)) {
+		return p, nil // the replica answers LOADING: Follow waits for it, and Scan rejects it
+	}
+	return p, err
 }
 
 // inspectSource returns values that identify the source's nodes, and the databases that have keys,
@@ -123,7 +131,7 @@ func (m *Migration) inspectSource(ctx context.Context, p *plan) (identities []st
 			case info["master_link_down_since_seconds"] == "-1" || info["master_sync_in_progress"] == "1" || len(used) == 0:
 				p.unsynced = addr
 			default:
-				m.Log("warning: %s is a replica that has lost its primary, so its data may be stale", addr)
+				p.detached = addr
 			}
 			dbs = append(dbs, used...)
 			return err
@@ -174,6 +182,14 @@ func (m *Migration) targetEvictions(ctx context.Context, addrs []string) (counts
 	return counts
 }
 
+// checkEvictions stands in for the comparison, as far as the target's evictions are concerned.
+func (m *Migration) checkEvictions(ctx context.Context, p *plan) error {
+	if m.targetEvictions(ctx, p.targets) == p.evictions {
+		return nil
+	}
+	return m.Loss.Check(loss.Partial, "the target has lost a node, or has evicted keys")
+}
+
 // emptyTarget implements Replace.
 func (m *Migration) emptyTarget(l *Loader) error {
 	if !m.Replace {
@@ -186,53 +202,4 @@ func (m *Migration) emptyTarget(l *Loader) error {
 		return err
 	}
 	return l.flushFunctions()
-}
-
-const (
-	sampleKeys       = 1000 // on each side, for the comparison without Verify
-	shownDifferences = 10
-)
-
-// compare compares the two sides, which are reached at the given nodes. It compares a sample,
-// unless Verify is set or uncertainty gives a reason why the copy may be incomplete.
-func (m *Migration) compare(ctx context.Context, sourceAddr, targetAddr string, p *plan, uncertainty error) error {
-	options := compare.Options{IgnoreUnreplicated: p.replicated, Namespace: string(m.Namespace)}
-	if p.relativeExpiry {
-		options.TTLTolerance = time.Since(p.started)
-	}
-	if m.targetEvictions(ctx, p.targets) != p.evictions {
-		uncertainty = errors.New("the target has lost a node, or may have evicted keys")
-	}
-	switch {
-	case uncertainty != nil:
-		m.Log("%v; comparing all keys", uncertainty)
-	case m.Verify:
-		m.Log("comparing all keys")
-	default:
-		options.Sample = sampleKeys
-	}
-	result, err := compare.Run(ctx, compare.Server{Addr: sourceAddr, Dial: m.Source.Dial}, compare.Server{Addr: targetAddr, Dial: m.Target.Dial}, options)
-	result.Differences = slices.DeleteFunc(result.Differences, func(d compare.Difference) bool {
-		targetOnlyLibrary := d.Library != "" && d.Kind == compare.Extra && !p.ownsFunctions
-		if targetOnlyLibrary {
-			result.Different--
-		}
-		return targetOnlyLibrary
-	})
-	switch {
-	case errors.Is(err, compare.ErrDenied) && options.Sample > 0:
-		if result.Different == 0 { // differences that were found before the denial still count
-			m.Log("skipped the sampled comparison: %v", err)
-			return nil
-		}
-	case err != nil:
-		return fmt.Errorf("the copy is not verified: failed to compare it with the source: %w", err)
-	case result.Equal():
-		m.Log("%v", result)
-		return nil
-	}
-	for _, d := range result.Differences[:min(len(result.Differences), shownDifferences)] {
-		m.Log("  %v", d)
-	}
-	return fmt.Errorf("the copy does not match the source: %v", result)
 }

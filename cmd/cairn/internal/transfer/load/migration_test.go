@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/loss"
 	"github.com/cairndb/cairn/server/wire"
 	"github.com/cairndb/cairn/tools/poll"
 	"github.com/cairndb/cairn/tools/testnode"
@@ -44,18 +45,20 @@ func TestCutoverWithReplicationUser(t *testing.T) {
 	source, target := startRedis(t), testnode.StartCairn(t)
 	run(t, source, "ACL SETUSER replica on >pw +psync +replconf +ping")
 	g := newGate(t, source)
+	run(t, target, "SET old v")
 	m := migration(t, "replica:pw@"+g.Addr().String(), target)
+	_, err := m.Follow(t.Context())
+	wantError(t, err, "--no-verify")
+	expect(t, target, "GET old", `$"v"`)
+
+	m.accept(loss.NoVerify)
 	cutoverAfterDelay(t, m, g, func() {
 		run(t, source, "MULTI", "SET session v PX 100", "EXPIRE session 9000", "EXEC",
 			"XADD s MAXLEN ~ 0 LIMIT 100 1-1 f v", "XADD s 2-1 f v", "XTRIM s MAXLEN ~ 5 LIMIT 100")
 	})
 	expect(t, target, "GET session", `$"v"`)
 	expect(t, target, "XLEN s", ":1")
-	m.awaitLog(t, "skipped the sampled comparison")
-
-	m = migration(t, "replica:pw@"+source.Addr(), target)
-	m.Verify = true
-	wantError(t, m.live(t).Cutover(), "not verified")
+	m.awaitLog(t, "the copy is not compared")
 }
 
 func TestCutoverFromReplica(t *testing.T) {
@@ -89,8 +92,8 @@ func TestCutoverFails(t *testing.T) {
 				t.Errorf("the state is %q", text)
 			}
 		}, "1 commands failed"},
-		"foreign write": {func(t *testing.T, _ *testMigration, _ *Session, _, target *testnode.Node) {
-			run(t, target, "SET k other")
+		"foreign key": {func(t *testing.T, _ *testMigration, _ *Session, _, target *testnode.Node) {
+			run(t, target, "SET other v")
 		}, "does not match"},
 		"missing database": {func(t *testing.T, _ *testMigration, _ *Session, source, _ *testnode.Node) {
 			run(t, source, "SELECT 40", "SET k v")
@@ -181,6 +184,8 @@ func TestScan(t *testing.T) {
 	expect(t, target, "FCALL price 0", ":7")
 
 	run(t, source, "ACL SETUSER reader -function")
+	wantError(t, m.scan(t), "--no-verify")
+	m.accept(loss.NoVerify)
 	wantError(t, m.scan(t), "left out")
 
 	run(t, source, "SELECT 40", "SET c 3")
@@ -196,7 +201,6 @@ func TestScanSplitsLargeValues(t *testing.T) {
 	run(t, source, "EVAL for\ti=1,60\tdo\tlocal\tv=string.rep('x',1e5)..i\tredis.call('RPUSH','l',v)\tredis.call('HSET','h',i,v)\tend 0",
 		"PEXPIREAT l 4102444800000")
 	m := migration(t, source.Addr(), target)
-	m.Verify = true
 	if err := m.scan(t); err != nil {
 		t.Fatal(err)
 	}
@@ -224,7 +228,6 @@ func TestScanIntoValkey(t *testing.T) {
 	run(t, source, "HSET h f 1 g 2", "HPEXPIREAT h 4102444800000 FIELDS 1 f", "EXPIRE h 9000", "FUNCTION LOAD "+library,
 		"XADD s 1-1 f v", "XGROUP CREATE s g 0", "XREADGROUP GROUP g c STREAMS s >", "XGROUP CREATECONSUMER s g idle")
 	m := migration(t, source.Addr(), target)
-	m.Verify = true
 	if err := m.scan(t); err != nil {
 		t.Fatal(err)
 	}

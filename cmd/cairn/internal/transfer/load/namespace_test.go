@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/cairndb/cairn/cmd/cairn/compare"
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/loss"
 	"github.com/cairndb/cairn/server/wire"
 	"github.com/cairndb/cairn/tools/testnode"
 )
@@ -30,7 +31,7 @@ func namespaceTarget(t *testing.T) *testnode.Node {
 
 func namespaceMigration(t *testing.T, source, target *testnode.Node) *testMigration {
 	m := migration(t, source.Addr(), target)
-	m.Namespace, m.Verify = "{app}", true
+	m.Namespace = "{app}"
 	return m
 }
 
@@ -126,6 +127,7 @@ func TestNamespaceOutlivesFailingCopy(t *testing.T) {
 		run(t, source, "ACL SETUSER default +scan +dump")
 		wantError(t, m.scan(t), want)
 		run(t, source, "ACL SETUSER default -scan -dump")
+		m.accept(loss.NoVerify)
 		s, err := m.Follow(t.Context())
 		if wantError(t, err, want); err == nil {
 			_ = s.close(nil)

@@ -9,7 +9,7 @@ import (
 
 // A server without replaceCommand may deny the user RENAME or the names of staging keys. The loader
 // then uses a transaction (replace_transaction.go). If it cannot, no atomic replacement is
-// possible, so it warns, and rebuilds the key in place.
+// possible, so it says so, and rebuilds the key in place.
 
 func hasAnyPrefix(s string, prefixes ...string) bool {
 	return slices.ContainsFunc(prefixes, func(p string) bool { return strings.HasPrefix(s, p) })
@@ -35,7 +35,7 @@ func (l *Loader) tryInPlace(r *replacement) {
 	if r.started || !r.inPlace || r.held != nil {
 		return
 	}
-	l.report("warning: the target denies staging keys, so a failure can leave a key incomplete; " +
+	l.report("note: the target denies staging keys, so keys are rebuilt in place, and a failed load can leave one incomplete; " +
 		"to prevent that, allow RENAME, PERSIST and PEXPIRE on *:cairn-staging:*")
 	if r.deletion == nil {
 		return

@@ -42,7 +42,7 @@ func TestRestrictedUsers(t *testing.T) {
 		}
 		for _, rules := range []string{"~* +hset +rpush", "~* +hset +rpush +command", "~h ~l* +@all", "%W~* +@all", "~* +@all -persist", "~h ~l +@all -exec"} {
 			warns := renames && (!strings.Contains(rules, "+@all") || strings.Contains(rules, "-exec"))
-			if failed, messages := loadAs(rules); failed > 0 || strings.Contains(messages, "warning") != warns {
+			if failed, messages := loadAs(rules); failed > 0 || strings.Contains(messages, "in place") != warns {
 				t.Errorf("%s: %d failures: %s", rules, failed, messages)
 			}
 			expect(t, target, "HLEN h", ":1")

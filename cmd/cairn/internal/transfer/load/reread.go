@@ -2,12 +2,14 @@ package load
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/remote"
+	"github.com/cairndb/cairn/engine/rdb"
 	"github.com/cairndb/cairn/engine/wake"
 	"github.com/cairndb/cairn/server/wire"
 )
@@ -16,20 +18,18 @@ import (
 // took from their clock, and early time series modules do the same for TS.ADD and TS.MADD. Such a
 // command cannot be replayed, so a live migration rereads the series from the source, together with
 // the series that its rules link it to. The same applies to top-k sketches, whose counters decay at
-// random.
+// random, and to keys that the comparison has found to differ.
 //
 // The value that is read may include writes that the stream has yet to deliver. Later commands for
-// the key are therefore not executed either, and only mark it as stale. The applied offset does not
-// advance while a key is stale, so the copy is exact at the cutover.
+// the key are therefore not executed either, and only mark it as stale, until the stream has passed
+// the time of the read. The applied offset does not advance while a key is stale, so the copy is
+// exact at the cutover.
 
 const (
 	// After a round of reads, the next one waits rereadPauseFactor times as long as the round took,
 	// up to maxRereadPause. This limits the load on the source.
 	rereadPauseFactor = 4
 	maxRereadPause    = 2 * time.Second
-
-	clockWarning = "warning: the file has time series commands without a timestamp; as in Redis, their samples get the time " +
-		"of the load. To keep the original times, load a snapshot or use --follow"
 )
 
 // usesClock reports whether a command adds a sample at the time of the server that executes it.
@@ -68,6 +68,14 @@ type staleKey struct {
 	name string
 }
 
+// staleCause is why a key must be read.
+type staleCause int
+
+const (
+	differs staleCause = iota + 1 // from the source's
+	skipped                       // a command for it or for a linked series was not executed
+)
+
 // rereader rereads keys from the node whose stream is being applied.
 type rereader struct {
 	source wire.Endpoint
@@ -76,20 +84,25 @@ type rereader struct {
 
 	ahead  map[string]bool // the names whose copies may be newer than the stream, in any database
 	stale  []staleKey
-	queued map[staleKey]bool // the elements of stale
-	due    time.Time         // of the next round
+	queued map[staleKey]staleCause // the elements of stale
+	due    time.Time               // of the next round
+	readAt int64                   // the source's offset after the last round; math.MaxInt64 if it is unknown
 
 	unknown map[staleKey]int64 // the number of open buckets that count as failures; see relink
 }
 
 func newRereader(source wire.Endpoint, addr func() string) *rereader {
-	return &rereader{source: source, addr: addr, ahead: map[string]bool{}, queued: map[staleKey]bool{}, unknown: map[staleKey]int64{}}
+	return &rereader{source: source, addr: addr, ahead: map[string]bool{}, queued: map[staleKey]staleCause{}, unknown: map[staleKey]int64{}}
 }
 
-func (r *rereader) mark(db int, name string) {
-	if !r.queued[staleKey{db, name}] {
-		k := staleKey{db, strings.Clone(name)}
-		r.stale, r.queued[k], r.ahead[k.name] = append(r.stale, k), true, true
+func (r *rereader) mark(db int, name string) { r.markAs(skipped, staleKey{db, name}) }
+
+func (r *rereader) markAs(cause staleCause, k staleKey) {
+	if old := r.queued[k]; old < cause {
+		k.name = strings.Clone(k.name)
+		if r.queued[k], r.ahead[k.name] = cause, true; old == 0 {
+			r.stale = append(r.stale, k)
+		}
 	}
 }
 
@@ -161,28 +174,64 @@ func (r *rereader) refresh(a *applier) error {
 		}
 	}
 	clear(r.queued)
+	r.readAt = r.sourceOffset(a)
 	r.stale, r.due = nil, time.Now().Add(min(rereadPauseFactor*time.Since(start), maxRereadPause))
 	return nil
+}
+
+// recopy copies keys without waiting for the next round, and waits for the target's replies.
+func (r *rereader) recopy(a *applier, stale []staleKey) error {
+	for _, k := range stale {
+		r.markAs(differs, k)
+	}
+	r.due = time.Time{}
+	if err := r.refresh(a); err != nil {
+		return err
+	}
+	return a.l.awaitAll()
+}
+
+func (r *rereader) sourceOffset(a *applier) int64 {
+	conn, err := r.pool.Get(a.l.ctx, r.source.Dial, r.addr())
+	if err != nil {
+		return math.MaxInt64
+	}
+	info, err := conn.Info("replication")
+	r.pool.Put(conn, err == nil || wire.IsReply(err, ""))
+	offset, err := strconv.ParseInt(info["master_repl_offset"], 10, 64)
+	if err != nil {
+		return math.MaxInt64
+	}
+	return offset
+}
+
+// release resumes the replay for the keys that were read before the stream reached an offset.
+func (r *rereader) release(offset int64) {
+	if offset < r.readAt {
+		return
+	}
+	r.ahead, r.readAt = map[string]bool{}, math.MaxInt64
+	for _, k := range r.stale {
+		r.ahead[k.name] = true
+	}
 }
 
 func (r *rereader) copyKey(a *applier, k staleKey) error {
 	if err := a.l.checkDatabase(a.l.ctx, k.db); err != nil {
 		return err
 	}
-	// A skipped command may have written through a rule that the source no longer has.
-	stored := a.l.Namespace.Key(k.name)
-	info, err := a.l.call(k.db, slotOf(stored), "TS.INFO", stored)
-	if err != nil {
-		return err
-	}
-	r.markLinks(k.db, a.l.Namespace, info)
-	for deadline := time.Now().Add(cutoverTimeout); ; {
-		switch write, link, err := r.read(a, k); {
-		case err == nil:
-			if err = a.translate(write[0], write); err == nil && link != nil {
-				err = a.route(link)
-			}
+	if r.queued[k] == skipped { // the command may have written through a rule that the source has dropped
+		stored := a.l.Namespace.Key(k.name)
+		info, err := a.l.call(k.db, slotOf(stored), "TS.INFO", stored)
+		if err != nil {
 			return err
+		}
+		r.markLinks(k.db, a.l.Namespace, info)
+	}
+	for deadline := time.Now().Add(cutoverTimeout); ; {
+		switch records, err := r.read(a, k); {
+		case err == nil:
+			return a.store(records)
 		case wire.IsReply(err, "NOPERM") || wire.IsReply(err, "ERR"):
 			a.l.leftOut(fmt.Sprintf("writes that cannot be replayed, and whose keys could not be read from the source (%v)", err), k.name)
 			return nil
@@ -193,6 +242,18 @@ func (r *rereader) copyKey(a *applier, k staleKey) error {
 			return err
 		}
 	}
+}
+
+// store applies the records that replace a key, without the checks of write.
+func (a *applier) store(records [][]string) (err error) {
+	for i := 0; i < len(records) && err == nil; i++ {
+		if args := records[i]; isBoundary(args) {
+			err = a.boundary(args)
+		} else {
+			err = a.translate(args[0], args)
+		}
+	}
+	return err
 }
 
 // markLinks marks the source and the destinations in a reply to TS.INFO.
@@ -211,33 +272,47 @@ func (r *rereader) markLinks(db int, n remote.Namespace, info wire.Value) {
 	}
 }
 
-// read returns the command that gives a key its value on the source, and the result of relink.
-func (r *rereader) read(a *applier, k staleKey) (write, link []string, err error) {
+// read returns the records that give a key its value on the source.
+func (r *rereader) read(a *applier, k staleKey) (records [][]string, err error) {
 	conn, err := r.pool.Get(a.l.ctx, r.source.Dial, r.addr())
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	defer func() { r.pool.Put(conn, err == nil) }()
 	conn.Timeout = linkTimeout
 	if _, err := conn.Select(k.db); err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	at, err := conn.Must("PEXPIRETIME", k.name)
 	expireAt := max(at.Int(), 0)
-	if wire.IsReply(err, "ERR unknown") { // before Redis 7.0
+	if wire.IsReply(err, "ERR unknown") || wire.IsReply(err, "NOPERM") { // before Redis 7.0
 		if at, err = conn.Must("PTTL", k.name); at.Int() >= 0 {
 			expireAt = time.Now().UnixMilli() + at.Int()
 		}
 	}
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	payload, err := conn.Must("DUMP", k.name)
-	if err == nil {
-		link, err = r.relink(a.l, conn.Conn, k, payload.Text)
+	if err != nil {
+		return nil, err
 	}
-	if payload.Null {
-		return []string{"DEL", k.name}, nil, err
+	link, err := r.relink(a.l, conn.Conn, k, payload.Text)
+	switch {
+	case err != nil:
+		return nil, err
+	case payload.Null:
+		return [][]string{{"DEL", k.name}}, nil
+	case isBinaryJSON(rdb.ModuleOf(payload.Text)):
+		writes, err := readDocument(conn.Conn, k.name, expireAt)
+		return slices.Concat([][]string{{beginRecord, k.name}}, writes, [][]string{{commitRecord}}), err
 	}
-	return restoreCommand(k.name, payload.Text, expireAt), link, err
+	err = restoreRecords(k.name, payload.Text, expireAt, a.l, func(args []string) error {
+		records = append(records, slices.Clone(args))
+		return nil
+	})
+	if link != nil {
+		records = append(records, link)
+	}
+	return records, err
 }

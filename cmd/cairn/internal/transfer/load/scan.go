@@ -5,11 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/loss"
 	"github.com/cairndb/cairn/cmd/cairn/internal/remote"
 	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/indexdef"
 	"github.com/cairndb/cairn/engine/rdb"
@@ -21,16 +21,17 @@ const scanBatch = 100
 
 // Scan copies the source once with SCAN and DUMP, for sources that reject replication. It calls
 // show periodically with the number of commands executed, and returns that number.
-//
-// Writes to the source during the scan may be missed, so all keys are compared if there were any.
 func (m *Migration) Scan(ctx context.Context, show func(loaded int64)) (loaded int64, err error) {
 	l, err := m.newLoader(ctx, m.Target)
 	if err != nil {
 		return 0, err
 	}
-	p, err := m.prepare(ctx, &l.target)
+	p, err := m.prepare(ctx, &l.target, false)
 	if err == nil && p.unsynced != "" { // Follow needs no such check: the replica rejects PSYNC
 		err = fmt.Errorf("the source %s is a replica that has not synchronized with its primary: wait for that, or use the primary", p.unsynced)
+	}
+	if err == nil && p.detached != "" {
+		err = m.Loss.Check(loss.Partial, "the source %s is a replica that has lost its primary, so it may lack the latest writes", p.detached)
 	}
 	if err == nil {
 		err = m.checkReplace(ctx, p)
@@ -38,7 +39,6 @@ func (m *Migration) Scan(ctx context.Context, show func(loaded int64)) (loaded i
 	if err != nil {
 		return 0, l.Close(err)
 	}
-	before := m.writeCounters(ctx, &p.source)
 	s := &scanner{Migration: m, plan: &p, l: l}
 	loaded, failed, err := l.Load(func(yield func([]string) error) error {
 		s.yield = yield
@@ -53,13 +53,13 @@ func (m *Migration) Scan(ctx context.Context, show func(loaded int64)) (loaded i
 	if failed > 0 {
 		return loaded, fmt.Errorf("%d of %d commands failed or were left out, so the copy differs", failed, loaded+failed)
 	}
-	var uncertainty error
-	if before == nil || !slices.Equal(before, m.writeCounters(ctx, &p.source)) {
-		uncertainty = errors.New("the source may have changed during the scan")
+	if m.verifies() {
+		err = m.verifyScan(ctx, &p)
+	} else {
+		err = m.checkEvictions(ctx, &p)
 	}
 	// Temporary indexes come last, because they would expire during a long scan or comparison.
 	_, temporary := indexdef.SplitTemporary(s.indexes)
-	err = m.compare(ctx, m.Source.Addr, m.Target.Addr, &p, uncertainty)
 	return loaded, errors.Join(err, m.defineIndexes(ctx, temporary))
 }
 
@@ -76,27 +76,6 @@ func (m *Migration) defineIndexes(ctx context.Context, indexes []indexdef.Defini
 		err = fmt.Errorf("failed to define the search indexes %s", indexdef.Names(indexes))
 	}
 	return err
-}
-
-// writeCounters returns values of which at least one changes with every write to the source, or nil
-// if they are not available.
-func (m *Migration) writeCounters(ctx context.Context, source *wire.Topology) (counters []string) {
-	for _, addr := range primaries(source) {
-		err := withConn(ctx, m.Source, addr, func(conn *wire.Conn) error {
-			info, err := conn.Info("default")
-			if err == nil && info["rdb_changes_since_last_save"] == "" {
-				err = errors.New("no write counter")
-			}
-			for _, name := range []string{"run_id", "rdb_changes_since_last_save", "rdb_last_save_time", "rdb_saves", "master_repl_offset", "evicted_keys"} {
-				counters = append(counters, info[name])
-			}
-			return err
-		})
-		if err != nil {
-			return nil
-		}
-	}
-	return counters
 }
 
 // scanKeys calls fn with batches of the key names in some databases of a namespace, without its
@@ -239,7 +218,7 @@ func (s *scanner) values(conn *wire.Conn, db int, names []string, expiry string)
 		}
 		if isBinaryJSON(rdb.ModuleOf(payload.Text)) {
 			documents[name] = at
-		} else if err := s.restore(name, payload.Text, at); err != nil {
+		} else if err := restoreRecords(name, payload.Text, at, s.l, s.record); err != nil {
 			return err
 		}
 	}
@@ -265,23 +244,23 @@ func (s *scanner) values(conn *wire.Conn, db int, names []string, expiry string)
 // snapshot. A node rejects a request that is too large for its memory.
 const maxWholePayload = 4 << 20
 
-// restore emits the commands that replace a key with the value of a DUMP payload.
-func (s *scanner) restore(key, payload string, expireAt int64) error {
+// restoreRecords emits the records that replace a key of l's target with a DUMP payload.
+func restoreRecords(key, payload string, expireAt int64, l *Loader, emit func([]string) error) error {
 	if len(payload) > maxWholePayload && hasRedisEncoding(payload) {
 		var sendErr error
 		yield := func(args []string) error {
-			sendErr = cmp.Or(sendErr, s.record(args))
+			sendErr = cmp.Or(sendErr, emit(args))
 			return sendErr
 		}
 		err := replaceKey(key, yield, func() error {
-			return restoreInParts(key, strings.NewReader(payload), expireAt, s.l.ReplacesKeys(), yield)
+			return restoreInParts(key, strings.NewReader(payload), expireAt, l.ReplacesKeys(), yield)
 		})
 		if err == nil || sendErr != nil {
 			return sendErr
 		}
 		// The target may support a value that Cairn cannot decode.
 	}
-	return s.emit(restoreCommand(key, payload, expireAt)...)
+	return emit(restoreCommand(key, payload, expireAt))
 }
 
 // hasRedisEncoding reports whether rdb.Restore can read a payload. Redis and Valkey give different

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/loss"
 	"github.com/cairndb/cairn/server/wire"
 )
 
@@ -62,10 +63,7 @@ func (m *Migration) checkCluster(ctx context.Context, want *wire.Topology) error
 			}
 			nodes, err := conn.Must("CLUSTER", "NODES")
 			if wire.IsReply(err, "") {
-				m.warnNodes.Do(func() {
-					m.Log("warning: cannot check for an unfinished slot migration (the user needs +cluster|nodes): %v", err)
-				})
-				return nil
+				return m.Loss.Check(loss.NoVerify, "cannot check for an unfinished slot migration (the user needs +cluster|nodes): %v", err)
 			}
 			if strings.Contains(nodes.Text, "->-") || strings.Contains(nodes.Text, "-<-") {
 				return errSlotsMoved

@@ -1,0 +1,193 @@
+package load
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/loss"
+	"github.com/cairndb/cairn/engine/wake"
+	"github.com/cairndb/cairn/server/wire"
+)
+
+// A live migration compares all keys while the application is running, and from then on those that
+// change, so that little is left for the cutover. A key becomes pending when the replication stream
+// names it, or the target reports a write to it. An event that can change keys without naming them
+// repeats the comparison of all keys.
+
+const passInterval = time.Second
+
+var errOffline = errors.New("there is no link to the source")
+
+// liveVerifier is the verifier of a Session.
+type liveVerifier struct {
+	verifier
+	session *Session
+	// outdated is set by an event after which all keys must be compared again.
+	outdated atomic.Bool
+
+	mu        sync.Mutex // held during a pass, and by the cutover
+	watch     targetWatch
+	unwatched bool   // the target does not report its changes
+	basis     string // the result of currentBasis before the last complete compareAll
+}
+
+func newLiveVerifier(s *Session) *liveVerifier {
+	v := &liveVerifier{Migration: s.Migration, plan: &s.plan, session: s}
+	v.locate, v.catchUp, v.recopy = v.locateSides, v.awaitApplied, v.recopyKeys
+	v.watch.namespace = s.Namespace
+	v.watch.changed = func(name string) { v.pending.add(name, keyState{}) }
+	v.watch.changedAll = func() { v.outdated.Store(true) }
+	return v
+}
+
+// observe records a command of the replication stream, before it is applied.
+func (v *liveVerifier) observe(args []string) {
+	for _, i := range keysOf(args) {
+		v.pending.add(args[i], keyState{Fresh: true, Sourced: true})
+	}
+}
+
+// keepUp runs passes until the session ends. It returns only errors that a retry cannot overcome.
+func (v *liveVerifier) keepUp(ctx context.Context) error {
+	defer func() {
+		v.mu.Lock()
+		defer v.mu.Unlock()
+		v.watch.stop()
+	}()
+	reported := ""
+	for pause := time.Duration(0); wake.Sleep(ctx, pause) == nil; {
+		if v.session.copying() {
+			pause = 10 * time.Millisecond
+			continue
+		}
+		v.mu.Lock()
+		_, err := v.advance(ctx, livePass)
+		v.mu.Unlock()
+		switch pause = passInterval; {
+		case err == nil, ctx.Err() != nil, errors.Is(err, errIncomplete), errors.Is(err, errOffline):
+		case isFatal(err), errors.As(err, new(*loss.Error)):
+			return err
+		case err.Error() != reported:
+			reported = err.Error()
+			v.Log("%v; retrying", err)
+		}
+	}
+	return nil
+}
+
+// advance compares all keys if earlier comparisons no longer hold, and then runs a pass.
+func (v *liveVerifier) advance(ctx context.Context, kind passKind) (outcome, error) {
+	copies := v.session.copies()
+	basis, targets, err := v.currentBasis(ctx)
+	if err == nil {
+		err = v.watch.sync(ctx)
+	}
+	if err != nil {
+		return outcome{}, err
+	}
+	if basis != v.basis || v.outdated.Load() || v.unwatched && kind != livePass {
+		v.basis = ""
+		if err := v.compareAfresh(ctx, targets); err != nil {
+			return outcome{}, err
+		}
+		v.basis = basis
+		for i, f := range v.session.followers {
+			f.compared.Store(copies[i])
+		}
+	}
+	if kind != livePass {
+		if _, err := v.pass(ctx, &v.grouped, livePass); err != nil { // it only makes keys pending
+			return outcome{}, err
+		}
+	}
+	return v.pass(ctx, &v.pending, kind)
+}
+
+func (v *liveVerifier) compareAfresh(ctx context.Context, targets []string) error {
+	for _, f := range v.session.followers {
+		f.compared.Store(nil)
+	}
+	v.compared.Store(0)
+	v.watch.stop()
+	v.outdated.Store(false)
+	err := v.watch.start(ctx, v.Target, targets)
+	if errors.Is(err, errUnwatchable) && !v.unwatched {
+		v.Log("the cutover will compare all keys again, because %v", err)
+	}
+	if v.unwatched = errors.Is(err, errUnwatchable); err != nil && !v.unwatched {
+		return err
+	}
+	_, err = v.compareAll(ctx, keyState{Mismatches: 1})
+	return err
+}
+
+// currentBasis describes what a comparison depends on, and returns the target's primaries. A
+// failover on either side, a new copy or an eviction changes the description.
+func (v *liveVerifier) currentBasis(ctx context.Context) (basis string, targets []string, err error) {
+	for _, f := range v.session.followers {
+		state := f.link.state()
+		if state.applied < 0 {
+			return "", nil, errIncomplete
+		}
+		basis += fmt.Sprintln(state.copy.number, state.addr, state.received.id)
+	}
+	if targets, err = v.session.initial.currentOwners(ctx); err != nil {
+		return "", nil, err
+	}
+	slices.Sort(targets)
+	return basis + fmt.Sprint(targets, v.targetEvictions(ctx, targets)), targets, nil
+}
+
+// holds reports whether the comparisons so far still apply to the keys that are not pending.
+func (v *liveVerifier) holds(ctx context.Context) (bool, error) {
+	basis, _, err := v.currentBasis(ctx)
+	return basis == v.basis && !v.outdated.Load(), err
+}
+
+func (v *liveVerifier) locateSides(ctx context.Context) (source, target string, err error) {
+	target, _, err = v.session.initial.locate(ctx)
+	return v.session.followers[0].link.state().addr, target, err
+}
+
+// awaitApplied waits until the target has executed what has been received from the source.
+func (v *liveVerifier) awaitApplied(ctx context.Context) error {
+	for _, f := range v.session.followers {
+		for want := f.link.state(); ; {
+			now := f.link.state()
+			if now.copy != want.copy || now.applied < 0 {
+				return errIncomplete
+			}
+			if now.applied >= want.received.offset {
+				break
+			}
+			if !f.link.online.Load() { // the rest of a command may never arrive
+				return errOffline
+			}
+			if wake.Sleep(ctx, 5*time.Millisecond) != nil {
+				return context.Cause(ctx)
+			}
+		}
+	}
+	return nil
+}
+
+func (v *liveVerifier) recopyKeys(_ context.Context, stale []staleKey) error {
+	for _, f := range v.session.followers {
+		if own := keysIn(f.shard, stale); len(own) > 0 {
+			if err := f.recopy(own); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// keysIn returns the keys that belong to a shard of the source, or all of them for nil.
+func keysIn(shard *wire.Shard, all []staleKey) []staleKey {
+	return slices.DeleteFunc(slices.Clone(all), func(k staleKey) bool { return shard != nil && !shard.Has(slotOf(k.name)) })
+}

@@ -1,0 +1,107 @@
+package load
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/cairndb/cairn/cmd/cairn/internal/remote"
+	"github.com/cairndb/cairn/server/wire"
+)
+
+// targetWatch reports the keys that change on the target, through the invalidations of client-side
+// caching. Without it, a write by another client would undo a comparison unnoticed.
+type targetWatch struct {
+	namespace remote.Namespace
+	changed   func(name string)
+	// changedAll is called if any key may have changed: after a flush or a lost connection.
+	changedAll func()
+
+	nodes []*watchedNode
+	wg    sync.WaitGroup
+}
+
+type watchedNode struct {
+	conn  *wire.Conn
+	pongs chan struct{} // closed when the connection has ended
+}
+
+var errUnwatchable = errors.New("the target does not report changes")
+
+// start replaces the watched nodes.
+func (w *targetWatch) start(ctx context.Context, target wire.Endpoint, addrs []string) error {
+	w.stop()
+	track := []string{"CLIENT", "TRACKING", "ON", "BCAST"}
+	if w.namespace != "" {
+		track = append(track, "PREFIX", string(w.namespace))
+	}
+	for _, addr := range addrs {
+		conn, err := target.Dial(ctx, addr)
+		if err != nil {
+			return err
+		}
+		detach := conn.CloseOnDone(ctx)
+		_ = markImport(conn) // only to exempt the connection from the idle timeout
+		if _, err = conn.Must("HELLO", "3"); err == nil {
+			_, err = conn.Must(track...)
+		}
+		if detach(); err != nil {
+			_ = conn.Close()
+			return fmt.Errorf("%w (%w)", errUnwatchable, err)
+		}
+		conn.Timeout = 0
+		_ = conn.SetDeadline(time.Time{}) // Receive reports a closed connection
+		n := &watchedNode{conn: conn, pongs: make(chan struct{}, 1)}
+		w.nodes = append(w.nodes, n)
+		w.wg.Go(func() { w.receive(n) })
+	}
+	return nil
+}
+
+func (w *targetWatch) receive(n *watchedNode) {
+	defer close(n.pongs)
+	defer w.changedAll()
+	for {
+		switch v, err := n.conn.Receive(); {
+		case err != nil:
+			return
+		case v.Kind != '>':
+			n.pongs <- struct{}{}
+		case len(v.Elems) != 2 || v.Elems[1].Null:
+			w.changedAll()
+		default:
+			for _, name := range w.namespace.Names(v.Elems[1].Strings()) {
+				w.changed(name)
+			}
+		}
+	}
+}
+
+// sync waits until the changes that the target has acknowledged so far have been reported.
+func (w *targetWatch) sync(ctx context.Context) error {
+	for _, n := range w.nodes {
+		if send(n.conn, "PING") != nil {
+			_ = n.conn.Close()
+		}
+		select {
+		case <-n.pongs:
+		case <-ctx.Done():
+			w.stop()
+			return context.Cause(ctx)
+		case <-time.After(replyTimeout):
+			w.stop()
+			return fmt.Errorf("no reply from %s", n.conn.RemoteAddr())
+		}
+	}
+	return nil
+}
+
+func (w *targetWatch) stop() {
+	for _, n := range w.nodes {
+		_ = n.conn.Close()
+	}
+	w.wg.Wait()
+	w.nodes = nil
+}
