@@ -5,11 +5,13 @@ package faultproxy
 import (
 	"cmp"
 	"fmt"
+	"io"
 	"net"
 	"regexp"
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/cairndb/cairn/server/wire"
 )
@@ -132,7 +134,24 @@ func (p *Proxy) relay(client, server *wire.Conn) {
 		if !ok || client.SendRaw(string(appendValue(nil, reply))) != nil || client.Flush() != nil {
 			return
 		}
+		if args := request.Strings(); len(args) > 1 && args[0] == "CAIRN.KEYS" && args[1] == "SNAPSHOT" && !reply.IsError() {
+			splice(client, server)
+			return
+		}
 	}
+}
+
+// splice relays the bytes of a connection that a command has taken over, until either side closes it.
+func splice(client, server *wire.Conn) {
+	_ = server.SetDeadline(time.Time{})
+	var requests sync.WaitGroup
+	requests.Go(func() {
+		_, _ = io.Copy(server.Conn, client.Reader())
+		_ = server.Close()
+	})
+	_, _ = io.Copy(client.Conn, server.Reader())
+	_ = client.Close()
+	requests.Wait()
 }
 
 func (p *Proxy) execute(server *wire.Conn, args []string) (reply wire.Value, ok bool) {

@@ -144,7 +144,11 @@ func (r *Snapshot) catalog(e *rdb.Entry, yield func([]string) error) error {
 		return fmt.Errorf("%s, %w", r.Name, err)
 	}
 	if !r.NoIndexes {
-		if err := IndexRecords(indexes)(yield); err != nil {
+		permanent, temporary := indexdef.SplitTemporary(indexes)
+		for range temporary {
+			r.Left.note("temporary search indexes, whose expiry would delete keys")
+		}
+		if err := IndexRecords(permanent)(yield); err != nil {
 			return err
 		}
 	}
