@@ -1,6 +1,10 @@
 package rdb
 
-import "github.com/cairndb/cairn/engine"
+import (
+	"math"
+
+	"github.com/cairndb/cairn/engine"
+)
 
 // catalogField is the auxiliary field that holds the store's catalog: the definitions of search
 // indexes and the spelling dictionaries. Redis and Valkey skip it, whereas they reject the data of a
@@ -23,7 +27,7 @@ func encodeCatalog(s *engine.Store) ([]byte, error) {
 func (e *Entry) Catalog(fn func(db uint8, name string, value []byte) error) error {
 	for r := (reader{rest: e.value, maxLen: int64(len(e.value))}); len(r.rest) > 0; {
 		db, err := r.number()
-		if err != nil || db >= engine.MaxDatabases {
+		if err != nil || db > math.MaxUint8 { // the catalog also has flags in this byte
 			return ErrFormat
 		}
 		name, err := r.string()
