@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/cairndb/cairn/engine"
+	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/engine/wake"
 )
 
@@ -205,6 +206,9 @@ func (e *Events) takeFinal() (batch []eventBatch, lost int) {
 // emit publishes an event on its keyspace and keyevent channels. Invalidation events go to tracking
 // clients instead.
 func (e *Events) emit(class engine.EventClass, name string, db int, key []byte) {
+	if class != engine.EventSubkeys && keys.IsStaging(key) {
+		return // clients learn of the value when it replaces their key
+	}
 	if class&engine.InvalidationEvents != 0 {
 		e.invalidate(class, name, key)
 		return

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/cairndb/cairn/engine"
+	"github.com/cairndb/cairn/engine/keys"
 )
 
 // subkeyChannels selects the channels of Redis 8.8's subkey notifications, which name the affected
@@ -30,6 +31,9 @@ func parseSubkeyChannels(letters string) subkeyChannels {
 // publish sends an event of class engine.EventSubkeys to the selected channels.
 func (s subkeyChannels) publish(event string, db int, encoded []byte, send func(channel, payload []byte)) {
 	key, fields := engine.SplitSubkeys(encoded)
+	if keys.IsStaging(key) {
+		return
+	}
 	var list []byte
 	for i, field := range fields {
 		if i > 0 {

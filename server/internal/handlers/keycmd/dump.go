@@ -199,19 +199,29 @@ func restore(c *command.Ctx) {
 			return
 		}
 	}
-	if events := c.Txn.EventCount(); expireAt != 0 && expireAt <= c.Txn.ExpiryNow() {
-		if _, err = c.Txn.Delete(k); err == nil && found {
-			c.Emit(engine.EventGeneric, "del", 1)
+	c.ReplyOK(restoreValue(c, k, command.KeyState{Found: found, Type: rec.Type}, &value, expireAt))
+}
+
+// restoreValue replaces the value of k, or deletes k if the value has expired, and emits the events.
+func restoreValue(c *command.Ctx, k engine.Key, old command.KeyState, value *rdb.Value, expireAt int64) error {
+	if expireAt != 0 && expireAt <= c.Txn.ExpiryNow() {
+		deleted, err := c.Txn.Delete(k)
+		if deleted {
+			c.Txn.NotifyKey(engine.EventGeneric, "del", k)
 		}
-	} else if err = rdb.Store(c.Txn, k, &value, expireAt); err == nil {
-		// Drop the events from Store, which may have deleted and recreated the key. placementEvents
-		// reports the replacement.
-		if found {
-			c.Txn.TruncateEvents(events)
-		}
-		placementEvents(c, k, command.KeyState{Found: found, Type: rec.Type}, "restore", nil)
+		return err
 	}
-	c.ReplyOK(err)
+	if old.Found && c.Txn.WantsEvents(engine.EventNew) { // as in Redis, a replaced key is new
+		if _, err := c.Txn.Delete(k); err != nil {
+			return err
+		}
+	}
+	if err := rdb.Store(c.Txn, k, value, expireAt); err != nil {
+		return err
+	}
+	c.Txn.NotifyKey(engine.EventGeneric, "restore", k)
+	c.EmitOverwritten(k, old, value.Type)
+	return nil
 }
 
 // dumpCommands are specific to Cairn. DUMP and RESTORE are among the generic commands.
@@ -236,12 +246,8 @@ func load(c *command.Ctx) {
 		k, expireAt, err := c.Key(i), int64(0), error(nil)
 		c.Txn.RefundCharges()
 		value, expireAt, err = rdb.OpenBareToStore(c.Txn, c.Args[i+1], longest)
-		switch {
-		case err != nil:
-		case expireAt != 0 && expireAt <= c.Txn.ExpiryNow():
-			_, err = c.Txn.Delete(k)
-		default:
-			err = rdb.Store(c.Txn, k, &value, expireAt)
+		if err == nil {
+			err = restoreValue(c, k, c.Peek(k, command.OverwriteEvents|engine.EventNew), &value, expireAt)
 		}
 		if err != nil {
 			c.Fail(err)

@@ -216,8 +216,8 @@ const (
 // renameLong is Long for RENAME, which does not copy the value within a slot.
 func renameLong(args [][]byte, _ engine.Record) bool { return keys.Slot(args[1]) != keys.Slot(args[2]) }
 
-// placementEvents emits the events for a value that RENAME, COPY or RESTORE has put at k. from is
-// the source key of RENAME, otherwise nil.
+// placementEvents emits the events for a value that RENAME or COPY has put at k. from is the source
+// key of RENAME, otherwise nil.
 func placementEvents(c *command.Ctx, k engine.Key, old command.KeyState, name string, from *engine.Key) {
 	if old.Found { // Redis deletes the old key first
 		c.Txn.NotifyKey(engine.EventNew, "new", k)

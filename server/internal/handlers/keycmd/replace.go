@@ -180,7 +180,11 @@ func loadChunk(c *command.Ctx) {
 	}
 	for d := range types.All() {
 		if d.Name == string(c.Args[2]) && d.RDB.LoadChunk != nil {
-			c.ReplyOK(d.RDB.LoadChunk(c.Txn, c.Key(1), c.Args[3:]))
+			err := d.RDB.LoadChunk(c.Txn, c.Key(1), c.Args[3:])
+			if err == nil {
+				c.Emit(engine.EventModule, "loadchunk", 1)
+			}
+			c.ReplyOK(err)
 			return
 		}
 	}

@@ -67,7 +67,7 @@ func (a *applier) executeOnCopies(args []string, idx []int) error {
 			continue
 		}
 		if copies[key] == "" {
-			copies[key] = fmt.Sprintf("{%s}cairn-load:%d", slotTags()[home], len(copies))
+			copies[key] = string(keys.StagingName(fmt.Appendf(nil, "{%s}cairn-load", slotTags()[home]), uint64(len(copies))))
 			if err := a.copyKey(key, a.db, copies[key]); err != nil {
 				return errors.Join(err, a.deleteCopies(copies))
 			}
