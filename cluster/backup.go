@@ -19,7 +19,7 @@ import (
 // line. Until the Raft group is formed and gives the cluster an ID, only a node that owns all slots
 // has a line.
 func (c *Cluster) BackupRole() backup.Role {
-	began := time.Now()
+	began, differs := time.Now(), c.storage.differs()
 	t := c.table.Lock()
 	defer c.table.Unlock()
 	grants, g, history := t.Grants(), c.lease.Group(), c.table.History()
@@ -38,6 +38,9 @@ func (c *Cluster) BackupRole() backup.Role {
 		Archives: s.Primary == t.Self() && c.Serving(), Snapshots: t.SnapshotNode(s) == t.Self(),
 		Slots: repo.FormatSlots(grants.SlotsOf(s.ID)), Maps: history.Maps(),
 	}
+	if differs { // both sides know of a difference, and clients have seen the primary's values
+		p.Snapshots = s.Primary == t.Self()
+	}
 	for _, s := range grants.Shards {
 		p.Lines = append(p.Lines, string(s.ID))
 	}
@@ -48,6 +51,12 @@ func (c *Cluster) BackupRole() backup.Role {
 	}
 	p.Open, p.Closed = history.OpenSlots(grants)
 	return p
+}
+
+// differs reports whether this node's data is known to differ from another member's.
+func (r *storageReporter) differs() bool {
+	state := r.copyState.Load()
+	return state != nil && state.differs()
 }
 
 // soleOwnerRole returns the backup role of a node that owns all slots. The node's line stays the

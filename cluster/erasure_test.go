@@ -33,7 +33,7 @@ func TestMayDiscardData(t *testing.T) {
 		if err := a.MayDiscardData(""); err != nil {
 			t.Fatal(err)
 		}
-		a.AttachCopyState(func() (differs, repairing bool) { return true, false })
+		a.AttachCopyState(func() bool { return true }, func() bool { return false })
 		wantKept(t, a.MayDiscardData(""), "differs")
 	})
 	runShard(t, "no report", func(t *testing.T, p, a, _ *fakeStore) {
@@ -75,7 +75,7 @@ func TestShutdownSuccessor(t *testing.T) {
 		"full":         func(_, a, _ *fakeStore) { a.reports(StorageUnwritable, true) },
 		"stopping":     func(_, a, _ *fakeStore) { a.stopping.Store(true) },
 		"silent":       func(_, a, _ *fakeStore) { a.hang() },
-		"differs":      func(_, a, _ *fakeStore) { a.AttachCopyState(func() (bool, bool) { return true, false }) },
+		"differs":      func(_, a, _ *fakeStore) { a.AttachCopyState(func() bool { return true }, func() bool { return false }) },
 		"falls behind": func(p, _, b *fakeStore) { p.onPause = func() { b.end.Store(p.end.Add(1)) } },
 	} {
 		runShard(t, name, func(t *testing.T, p, a, b *fakeStore) {

@@ -51,11 +51,13 @@ func (c *Cluster) AttachStorageCheck(check func(ctx context.Context) (s Storage,
 	c.storage.check.Store(&check)
 }
 
-// AttachCopyState sets the function that reports whether this node's data is known to differ from
-// another member's, and whether it is being repaired. It must not wait for the disk.
-func (c *Cluster) AttachCopyState(state func() (differs, repairing bool)) {
-	c.storage.copyState.Store(&state)
+// AttachCopyState sets the functions that report whether this node's data is known to differ from
+// another member's, and whether it is being repaired. They must not wait for the disk.
+func (c *Cluster) AttachCopyState(differs, repairing func() bool) {
+	c.storage.copyState.Store(&copyState{differs, repairing})
 }
+
+type copyState struct{ differs, repairing func() bool }
 
 // storageReporter reports the health of this node's storage by gossip and, because gossip can be
 // stale, on request.
@@ -67,7 +69,7 @@ type storageReporter struct {
 	state     atomic.Uint32 // a Storage
 	changed   chan struct{}
 	check     atomic.Pointer[func(context.Context) (Storage, bool)]
-	copyState atomic.Pointer[func() (differs, repairing bool)]
+	copyState atomic.Pointer[copyState]
 	backup    atomic.Pointer[backup.Manager]
 }
 
@@ -129,7 +131,7 @@ func (r *storageReporter) describeCopy(rep Replicator) *copyReport {
 		c.Stopping = node.Stopping()
 	}
 	if state := r.copyState.Load(); state != nil {
-		c.Differs, c.Repairing = (*state)()
+		c.Differs, c.Repairing = state.differs(), state.repairing()
 	}
 	return c
 }

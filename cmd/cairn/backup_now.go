@@ -9,6 +9,7 @@ import (
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/backup/namedbackup"
 	"github.com/cairndb/cairn/cmd/cairn/internal/cli/human"
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/loss"
 	"github.com/cairndb/cairn/replication/backup/repo"
 	"github.com/cairndb/cairn/server/wire"
 )
@@ -21,6 +22,7 @@ type backupNowCmd struct {
 	passwordFlag `embed:""`
 	JSON         bool `name:"json" help:"Print JSON."`
 
+	AllowInexact   bool          `help:"If the shards cannot be paused at one instant, back them up a few milliseconds apart."`
 	StorageTimeout time.Duration `default:"30s" help:"Fail if a node's uploads keep failing for this long; 0 waits indefinitely."`
 }
 
@@ -51,6 +53,7 @@ func (c *backupNowCmd) run(ctx context.Context, access wire.Access, out *output)
 	result, err := namedbackup.Make(ctx, namedbackup.Request{
 		Addr: c.Node, Name: c.Name, Access: access,
 		Background: !c.Wait, StorageTimeout: c.StorageTimeout, Progress: out.stderr,
+		Losses: out.policy(map[loss.Option]bool{loss.AllowInexact: c.AllowInexact}),
 	})
 	switch {
 	case errors.Is(err, namedbackup.ErrNeedsCoordinator):

@@ -8,6 +8,7 @@ import (
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/backup/restore"
 	"github.com/cairndb/cairn/cmd/cairn/internal/cli/human"
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/loss"
 	"github.com/cairndb/cairn/cmd/cairn/internal/cli/progress"
 	"github.com/cairndb/cairn/replication/backup/bucket"
 	"github.com/cairndb/cairn/replication/backup/repo"
@@ -18,6 +19,7 @@ type backupVerifyCmd struct {
 	Read bool   `help:"Read every object and verify its checksum."`
 	JSON bool   `name:"json" help:"Print JSON."`
 
+	Partial  bool     `help:"With --read, succeed even if the contents of some files cannot be checked."`
 	Restore  string   `type:"path" help:"Restore the latest state into this new directory, check all of its data, and remove it." placeholder:"DIR"`
 	Identity []string `type:"path" allowempty:"" help:"File with the private key, for --read or --restore of an encrypted backup." placeholder:"FILE"`
 }
@@ -122,8 +124,9 @@ func (c *backupVerifyCmd) verifyObjects(ctx context.Context, out *output, b buck
 	if bar != nil {
 		bar.End()
 	}
-	if err == nil && files.Unchecked > 0 {
-		fmt.Fprintf(out.stderr, "WARNING: %s from an earlier release could not be checked for corruption that preceded the upload: %v\n",
+	if err == nil && files.Unchecked > 0 && len(v.Problems) == 0 { // corruption has its own exit code
+		err = out.policy(map[loss.Option]bool{loss.Partial: c.Partial}).Check(loss.Partial,
+			"%s from an earlier release could not be checked for corruption that preceded the upload: %v",
 			human.Count(files.Unchecked, "file", "files"), files.Reason)
 	}
 	return v, files.Unchecked, err

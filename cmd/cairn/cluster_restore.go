@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/backup/restore"
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/loss"
 	"github.com/cairndb/cairn/cmd/cairn/internal/cli/shell"
 	"github.com/cairndb/cairn/replication/backup"
 )
@@ -23,6 +24,7 @@ type clusterRestoreCmd struct {
 	Identity   []string      `allowempty:"" placeholder:"FILE" type:"path" help:"File with the private key, if the backup is encrypted."`
 	TTL        string        `name:"ttl" enum:"keep,shift,none" default:"keep" help:"How to restore TTLs: keep, shift or none, as in cairn restore."`
 	Branch     []string      `env:"CAIRN_RESTORE_BRANCH" placeholder:"ID" help:"The history to restore, if a shard has several (see backup list). Repeatable."`
+	Partial    bool          `help:"Omit function libraries that conflict with those of another shard."`
 	ConfigFile string        `name:"cluster-config-file" default:"nodes.conf" help:"The server's cluster-config-file."`
 	Finished   bool          `env:"CAIRN_RESTORE_FINISHED" help:"Restore nothing, because the cluster has been formed. Otherwise, the loss of all data directories repeats the restore."`
 	Wait       time.Duration `default:"6m" help:"How long another node may be unreachable."`
@@ -67,6 +69,7 @@ func (c *clusterRestoreCmd) Run(out *output, access *accessFlags) error {
 	defer stop()
 	member := &restore.Member{
 		URL: c.URL, At: c.At, Branch: strings.Join(c.Branch, ","), TTL: backup.TTL(c.TTL),
+		Losses:  out.policy(map[loss.Option]bool{loss.Partial: c.Partial}),
 		Command: shell.Command(os.Args), Stdout: out.stdout, Stderr: out.stderr,
 		Identities: c.Identity, Dir: c.Dir, ConfigFile: c.ConfigFile,
 		Nodes: addrs, Index: index, Shards: c.Shards, Client: client, Wait: c.Wait,

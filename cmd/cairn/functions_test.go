@@ -66,8 +66,11 @@ func TestRestoreMergesLibraries(t *testing.T) {
 		}
 	}
 	cairn(t, exitOK, "backup", nodes[0].Addr(), "--name", "all")
-	out := cairn(t, exitOK, "restore", url, dir, "--at", "all")
-	if strings.Count(out, "left out: ") != 2 || !strings.Contains(out, `a different version of "versions"`) || !strings.Contains(out, `as does "rival`) {
+	if out := cairn(t, exitFailure, "restore", url, dir, "--at", "all"); !strings.Contains(out, "--partial") {
+		t.Errorf("got %q, want the option that accepts the conflicts", out)
+	}
+	out := cairn(t, exitOK, "restore", url, dir, "--at", "all", "--partial")
+	if strings.Count(out, "cannot be restored: ") != 2 || !strings.Contains(out, `a different version of "versions"`) || !strings.Contains(out, `as does "rival`) {
 		t.Errorf("the conflicts are not reported:\n%s", out)
 	}
 	restored := dial(t, testnode.Start(t, testnode.CairnOptions(testnode.Binary(t), dir)))

@@ -2,13 +2,13 @@ package main
 
 import (
 	"context"
-	"errors"
 	"net/url"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/backup/keyhistory"
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/loss"
 	"github.com/cairndb/cairn/cmd/cairn/internal/cli/timespec"
 	"github.com/cairndb/cairn/replication/backup/repo"
 )
@@ -23,13 +23,14 @@ type keysHistoryCmd struct {
 	Until      string `placeholder:"TIME" help:"The end of the time range (default: now)."`
 	Limit      int    `default:"100" placeholder:"N" help:"List at most this many changes, the newest ones (default: ${default})."`
 	Wait       bool   `default:"true" negatable:"" help:"Wait up to 15 s for the latest changes to be archived."`
+	Partial    bool   `help:"Succeed even if the history has gaps."`
 }
 
 // Help is shown by "cairn keys history --help".
 func (keysHistoryCmd) Help() string {
 	return `Lists when a key changed, from the log in the backup, and prints the commands that show and restore it as it was before.
 Parts of the time range that the backup does not cover are listed as gaps. It writes nothing to the cluster.
-The exit code is 1 if log is missing or corrupt within the range, or if the backup covers none of it.
+The exit code is then 1, unless --partial is given or only a default end of the range is beyond the backup.
 
   cairn keys history 7000 user:42
   cairn keys history 7000 user:42 --since "7d ago" --identity backup.key
@@ -65,10 +66,26 @@ func (c *keysHistoryCmd) run(ctx context.Context, out *output, access *accessFla
 	} else {
 		err = report.Print(out.stdout)
 	}
-	if err == nil && h.Lost {
-		return errors.New("the history is incomplete, because a part of the backup's log is missing or corrupt; see the gaps")
+	if err != nil {
+		return err
 	}
-	return err
+	return c.checkGaps(out.policy(map[loss.Option]bool{loss.Partial: c.Partial}), h, q)
+}
+
+// checkGaps rejects a history that lacks a part of the requested range. Without --since, that range
+// starts with the backup at the earliest. Without --until, it ends with the backup, unless the
+// command has waited for a running node.
+func (c *keysHistoryCmd) checkGaps(losses *loss.Policy, h *keyhistory.History, q *keyhistory.Query) error {
+	if h.Lost {
+		return losses.Check(loss.Partial, "the history is incomplete, because a part of the backup's log is missing or corrupt")
+	}
+	needsEnd := c.Until != "" || c.Wait && !isBackupURL(c.Addr)
+	for _, g := range h.Gaps {
+		if isEnd := !g.To.Before(q.Until); isEnd && needsEnd || !isEnd && c.Since != "" {
+			return losses.Check(loss.Partial, "the history is incomplete from %s to %s: %s", repo.FormatTime(g.From), repo.FormatTime(g.To), g.Why)
+		}
+	}
+	return nil
 }
 
 func (c *keysHistoryCmd) query(now time.Time) (q keyhistory.Query, err error) {

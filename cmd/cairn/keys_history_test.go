@@ -131,6 +131,7 @@ func TestKeyHistory(t *testing.T) {
 		{"SET k one", keyhistory.Created},
 		{"SET k two", keyhistory.Written},
 		{"SET {k}neighbor 1", ""},
+		{"MULTI;EXPIRE k 100;PERSIST k;EXEC", ""},
 		{"EXPIRE k 1000", keyhistory.TTLChanged},
 		{"RENAME k other", keyhistory.Renamed},
 		{"HSET k f v", keyhistory.Created},
@@ -188,6 +189,11 @@ func TestKeyHistory(t *testing.T) {
 		t.Errorf("%d changes are omitted", limited.Omitted)
 	}
 	keyHistory(t, kinds[1:3], flags(url, "k", "--since", repo.FormatTime(r.Changes[1].Time), "--until", repo.FormatTime(r.Changes[2].Time))...)
+
+	if got := cairn(t, exitFailure, flags("keys", "history", url, "k", "--no-wait", "--since", "2h ago")...); !strings.Contains(got, "--partial") {
+		t.Errorf("got %q, want the option that accepts the gap", got)
+	}
+	keyHistory(t, kinds, flags(url, "k", "--no-wait", "--since", "2h ago", "--partial")...)
 
 	runPrinted(t, last.Restore)
 	show(exitOK, "no TTL\n\"brief\"\n", n.Addr(), "k")

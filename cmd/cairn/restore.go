@@ -33,7 +33,7 @@ type restoreCmd struct {
 	Branch    []string `help:"The history to restore, if a shard has several (see backup list). Repeatable." placeholder:"ID"`
 	RDB       string   `name:"rdb" help:"Write a Redis RDB file instead of a data directory. DIR is then the scratch directory (default: next to the file)." placeholder:"FILE" type:"path"`
 	RDBFormat string   `name:"rdb-format" enum:"redis,valkey,cairn" default:"redis" help:"The server to write --rdb for: redis, valkey or cairn. Only cairn holds vector sets and the idempotency IDs of streams."`
-	Partial   bool     `help:"With --rdb, omit what its format cannot hold."`
+	Partial   bool     `help:"Omit what cannot be restored, such as values that the format of --rdb cannot hold."`
 	DryRun    bool     `help:"Show the plan, the download size and the estimated duration, without restoring."`
 
 	intoFlags `embed:""`
@@ -126,6 +126,7 @@ func (c *restoreCmd) Run(out *output, access *accessFlags) error {
 	job := restore.NewJob(b, opener, restore.Request{
 		URL: c.URL, At: c.At, Branch: strings.Join(c.Branch, ","), Node: c.Node, Slots: strings.Join(c.Slots, ","),
 		TTL: backup.TTL(c.TTL), DryRun: c.DryRun, Command: shell.Command(os.Args), Stdout: out.stdout, Stderr: out.stderr,
+		Losses: out.policy(map[loss.Option]bool{loss.Partial: c.Partial}),
 	})
 	err = c.run(ctx, job, out, access)
 	if ctx.Err() != nil && !errors.Is(err, errDeclined) {
@@ -143,7 +144,7 @@ func (c *restoreCmd) run(ctx context.Context, job *restore.Job, out *output, acc
 		}
 		return job.IntoCluster(ctx, c.Dir, c.into(out, a.Endpoint(addr)))
 	case c.RDB != "":
-		return job.ToRDB(ctx, c.Dir, c.RDB, rdb.Format(c.RDBFormat), out.policy(map[loss.Option]bool{loss.Partial: c.Partial}))
+		return job.ToRDB(ctx, c.Dir, c.RDB, rdb.Format(c.RDBFormat))
 	}
 	slots, err := job.ToDir(ctx, c.Dir)
 	if err == nil && !c.DryRun {

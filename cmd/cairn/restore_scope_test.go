@@ -97,7 +97,7 @@ func TestRestoreChangesOnlyItsSelection(t *testing.T) {
 	}
 
 	// A restore that cannot write a key, or cannot see a database, must not report success.
-	for rule, want := range map[string]string{"%R~* ~later": "none were deleted", "~* -select": "nothing was changed", "~* -scan": "--exact failed"} {
+	for rule, want := range map[string]string{"%R~* ~later": "none were deleted", "~* -select": "nothing was changed", "~* -scan": "nothing was changed"} {
 		fill("new", "later")
 		mustDo(t, conn, append(strings.Fields("ACL SETUSER default resetkeys +@all"), strings.Fields(rule)...)...)
 		code, _, stderr := runCommand("restore", url, "--at", "before", "--into", n.Addr(), "--replace", "--exact")

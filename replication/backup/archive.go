@@ -213,6 +213,9 @@ func (a *archiver) round(ctx context.Context) error {
 	}
 	a.progress(func(p *archived) { p.wall, p.drained = began+a.skew.Load(), drained && !role.ownsKeys() })
 	archived := archivedTerm{line: a.line, node: role.Node, term: a.terms.Last()}
+	if n := len(a.holes); n > 0 {
+		archived.holeEnd = a.holes[n-1].To
+	}
 	if a.found != nil {
 		archived.previous, archived.previousWall = a.found.Terms.Last(), a.found.Wall
 	}

@@ -40,10 +40,14 @@ type conflictWatcher struct {
 	m        *Manager
 	rounds   chan archivedTerm
 	conflict atomic.Pointer[repo.Conflict]
+	// unfilled is set if the last check has found a hole that no member has filled.
+	unfilled atomic.Bool
 
 	// The remaining fields belong to the watcher's goroutine.
 	fingerprint uint64
 	loaded      time.Time
+	holesOf     archivedTerm // the subject of the last checkHoles
+	holesLoaded time.Time
 }
 
 // archivedTerm describes an archiver round that has just written a head.
@@ -53,6 +57,7 @@ type archivedTerm struct {
 	// previousWall is the time of its head.
 	previous     string
 	previousWall int64
+	holeEnd      uint64 // of the last hole in the head, or 0
 }
 
 // notify schedules a check. It does not block.
@@ -76,7 +81,7 @@ func (w *conflictWatcher) run() {
 				continue
 			}
 			checked, last = time.Now(), t
-			w.m.recordResult(taskConflicts, w.check(w.m.work, t))
+			w.m.recordResult(taskConflicts, errors.Join(w.check(w.m.work, t), w.checkHoles(w.m.work, t)))
 		}
 	}
 }

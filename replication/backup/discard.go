@@ -16,14 +16,18 @@ import (
 // LacksBefore returns the offset before which the archive may need log that this node lacks.
 func (m *Manager) LacksBefore() engine.Offset {
 	store := m.o.Store()
-	s, _ := m.archive.state()
-	if s.source != store {
-		s = m.stateDir.readProgress(store)
-	}
+	s := m.knownProgress(store)
 	if start := store.Log().Start(); s.at < start {
 		return start
 	}
 	return s.since
+}
+
+func (m *Manager) knownProgress(store *engine.Store) archived {
+	if s, _ := m.archive.state(); s.source == store {
+		return s
+	}
+	return m.stateDir.readProgress(store)
 }
 
 // progressFile keeps LacksBefore exact after a restart while the storage is unreachable. Otherwise

@@ -3,6 +3,7 @@ package backup
 import (
 	"context"
 	"errors"
+	"time"
 
 	wal "github.com/cairndb/cairn/engine/log"
 	"github.com/cairndb/cairn/replication/backup/repo"
@@ -31,6 +32,25 @@ func (a *archiver) fillHoles(ctx context.Context, role *Role, holes []repo.Hole,
 			return err
 		}
 	}
+	return nil
+}
+
+// holeCheckInterval is how often a primary checks whether another member has filled its holes.
+const holeCheckInterval = 5 * time.Minute
+
+// checkHoles updates w.unfilled.
+func (w *conflictWatcher) checkHoles(ctx context.Context, t archivedTerm) error {
+	if t == w.holesOf && (!w.unfilled.Load() || time.Since(w.holesLoaded) < holeCheckInterval) {
+		return nil
+	}
+	if w.unfilled.Store(t.holeEnd > 0); t.holeEnd > 0 {
+		l, err := repo.LoadLine(ctx, w.m.b, t.line)
+		if err != nil {
+			return err
+		}
+		w.unfilled.Store(l.HasUnfilledHole(t.line))
+	}
+	w.holesOf, w.holesLoaded = t, time.Now()
 	return nil
 }
 

@@ -33,10 +33,11 @@ type Restorer struct {
 	// Both may be nil.
 	Done *atomic.Int64
 	Line func(line string)
-	// Merge, if set, copies the data that belongs to no slot from the store of an additional line,
-	// and returns a description of the data that it did not copy. It may be called again for the
-	// same line.
-	Merge func(into, from *engine.Store, line *repo.RestoreLine) (leftOut []string, err error)
+	// Merge, if set, copies the data that belongs to no slot from the store of an additional line.
+	// It may be called again for the same line.
+	Merge func(into, from *engine.Store, line *repo.RestoreLine) error
+	// Adjust, if set, makes the last changes to the store. A resumed restore calls it again.
+	Adjust func(*engine.Store) error
 	// BeforeFinish, if set, runs when the store is complete but no node can start on it yet. A
 	// resumed restore calls it again.
 	BeforeFinish func() error
@@ -115,7 +116,10 @@ func (g *Restorer) Run(ctx context.Context, r *RestoreState) (err error) {
 	if err != nil {
 		return err
 	}
-	if err = g.combine(ctx, into, r, main); err == nil {
+	if err = g.combine(ctx, into, r, main); err == nil && g.Adjust != nil {
+		err = g.Adjust(into)
+	}
+	if err == nil {
 		err = g.changeTTL(ctx, into, r)
 	}
 	if err = errors.Join(err, into.Close()); err != nil {
@@ -186,10 +190,10 @@ func (g *Restorer) combine(ctx context.Context, into *engine.Store, r *RestoreSt
 			RestoreLine: line, Imported: slices.Contains(r.Imported, line.Line),
 			Fetch: func(ctx context.Context) (*engine.Store, error) {
 				from, err := g.scratch(ctx, r, line)
-				if err != nil {
-					return nil, err
+				if err != nil || g.Merge == nil {
+					return from, err
 				}
-				if err := g.merge(into, from, r, line); err != nil {
+				if err := g.Merge(into, from, line); err != nil {
 					return nil, errors.Join(err, from.Close())
 				}
 				return from, nil
@@ -201,20 +205,6 @@ func (g *Restorer) combine(ctx context.Context, into *engine.Store, r *RestoreSt
 		})
 	}
 	return Combine(ctx, into, own, others)
-}
-
-// merge calls Merge. Its results become durable when the line is marked as imported.
-func (g *Restorer) merge(into, from *engine.Store, r *RestoreState, line *repo.RestoreLine) error {
-	if g.Merge == nil {
-		return nil
-	}
-	leftOut, err := g.Merge(into, from, line)
-	for _, text := range leftOut {
-		if !slices.Contains(r.LeftOut, text) {
-			r.LeftOut = append(r.LeftOut, text)
-		}
-	}
-	return err
 }
 
 // scratch fetches and opens the store of an additional line.

@@ -37,8 +37,6 @@ type RestoreState struct {
 	Fetched  bool     `json:"fetched,omitempty"`
 	Imported []string `json:"taken,omitempty"`
 	Step     string   `json:"step,omitempty"` // see stepTTL
-	// LeftOut holds the results of Restorer.Merge, so that a resumed restore still reports them.
-	LeftOut []string `json:"left_out,omitempty"`
 
 	fs      vfs.FS
 	dir     string

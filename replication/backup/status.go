@@ -27,6 +27,9 @@ type Status struct {
 	// Conflict describes a conflict between histories of the line that this node archives, and is
 	// empty if there is none. See repo.Conflict.
 	Conflict string
+	// LacksLog is set on a primary if the archive may lack log that this node cannot supply. Another
+	// member may then have the only copy.
+	LacksLog bool
 	// ClockSkew is how far the storage's clock is ahead of this node's, or 0 if they nearly agree.
 	ClockSkew time.Duration
 }
@@ -65,6 +68,7 @@ func (m *Manager) Status() Status {
 		return st
 	}
 	st.State = StateBehind
+	st.LacksLog = m.knownProgress(store).at < store.Log().Start() || m.conflicts.unfilled.Load()
 	if c := m.conflicts.conflict.Load(); c != nil && c.Line == role.Line {
 		st.Conflict = c.Summary()
 	}

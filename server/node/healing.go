@@ -19,10 +19,7 @@ func (n *Node) newHealer() *heal.Healer {
 func (n *Node) StartHealer() {
 	if n.Cluster != nil {
 		n.Cluster.AttachStorageCheck(n.Healer.CheckStorage)
-		n.Cluster.AttachCopyState(func() (differs, repairing bool) {
-			st := n.Healer.Status()
-			return st.Different.Len() > 0, st.Recovery.Running()
-		})
+		n.Cluster.AttachCopyState(n.Healer.Differs, func() bool { return n.Healer.Status().Recovery.Running() })
 	}
 	n.Go(func() { n.Healer.Run(n.ctx) })
 }

@@ -117,6 +117,9 @@ func checkFixture(t *testing.T, archive string) {
 		conn := inDatabase(t, n, 0)
 		for line := range strings.Lines(string(want)) {
 			request, _, _ := strings.Cut(line, " => ")
+			if request == "FT._LIST" && c.dir != "node" { // a restore omits temporary indexes
+				line = strings.Replace(line, `$"temporary" `, "", 1)
+			}
 			if got := fixtureLine(t, conn, request); got != line {
 				t.Errorf("%s:\n got %swant %s", c.dir, got, line)
 			}

@@ -370,3 +370,19 @@ func (h *history) chain(from, to uint64) []Part {
 	}
 	return parts
 }
+
+// HasUnfilledHole reports whether a node has recorded unexpired log of a line as unarchived, and no
+// other member has uploaded it since.
+func (l *Listing) HasUnfilledHole(line string) bool {
+	v, _ := newView(l, "")
+	x := v.lines[line]
+	if x == nil || len(x.leaves) == 0 {
+		return false
+	}
+	h := x.leaves[0]
+	return slices.ContainsFunc(x.heads, func(head *Head) bool {
+		return h.termEnd(head.Terms.Last()) > 0 && slices.ContainsFunc(head.Holes, func(hole Hole) bool {
+			return hole.Wall > l.pruned() && !h.has(hole.From, hole.To)
+		})
+	})
+}

@@ -212,7 +212,7 @@ func (i *Identity) prepare() error {
 }
 
 func (s *Snapshot) prepare() error {
-	s.Version = max(Version, s.Format)
+	s.Version = max(contentVersion, s.Format)
 	s.Terms = s.Terms.Before(s.Until)
 	if err := errors.Join(checkIDs(s.Line), s.Terms.check(s.Until)); err != nil {
 		return err

@@ -22,7 +22,7 @@ import (
 //
 //	 0  magic    4  0x184D2A5C
 //	 4  length   4  of the rest of this frame
-//	 8  version  1  1, or the data format that one of the records needs, or raises the store to
+//	 8  version  1  4 (earlier, 1 to 4), or a higher data format that a record raises the store to
 //	 9  kind     1  slot encoding: 0 unknown, 1 a list, 2 a bitmap of 2048 bytes
 //	10  n        2  number of slots in the list
 //	12  slot     2  each, ascending; or the bitmap, in which slot s is bit s%8 of byte s/8
@@ -47,8 +47,6 @@ const (
 	partLimit = 4 << 20
 	// recordWall is the position of the timestamp in a record header; see engine/log.
 	recordWall = 24
-	// recordKind is the position of the kind.
-	recordKind = 36
 	// packWindow is the compression window. It is small because records mostly repeat nearby data.
 	// Readers accept up to maxPackWindow.
 	packWindow    = 128 << 10
@@ -74,7 +72,7 @@ type Mark struct {
 // Index is the metadata that a piece's object holds about its records.
 type Index struct {
 	slots  []byte // a bitmap; nil if any slot may be affected
-	format byte   // the data format that a record needs, or raises the store to, or 0
+	format byte   // the data format that a record raises the store to, or 0
 	// Marks holds the marks of the smaller pieces that were merged into this one.
 	Marks []Mark
 	// Skew is the number of ms by which the storage's clock was ahead of the record timestamps, or
@@ -99,7 +97,7 @@ func (i *Index) AffectsAny(slots *slotmap.Set) bool {
 
 func (i *Index) encode() []byte {
 	b := make([]byte, indexFixed, 64)
-	b = append(b, max(indexVersion, i.format), slotsUnknown, 0, 0)
+	b = append(b, max(contentVersion, i.format), slotsUnknown, 0, 0)
 	if i.slots != nil {
 		b = i.encodeSlots(b)
 	}
@@ -244,7 +242,6 @@ func (p *Pack) Add(raw []byte) (consumed int, err error) {
 				slots = v.Slots
 			case size > partLimit:
 				p.recordTime(int64(binary.LittleEndian.Uint64(rest[recordWall:])))
-				p.indexKind(log.Kind(rest[recordKind]))
 				p.index.slots = nil
 				p.rest = size - len(rest)
 			default:
@@ -277,7 +274,6 @@ func (p *Pack) indexRecord(r *log.Record) {
 	if format, ok := bytes.CutPrefix(r.Payload, raiseFormatPayload); ok && len(format) == 1 {
 		p.index.format = max(p.index.format, format[0])
 	}
-	p.indexKind(r.Kind)
 	if p.index.slots == nil || r.Kind == log.KindTerm {
 		return
 	}
@@ -289,12 +285,6 @@ func (p *Pack) indexRecord(r *log.Record) {
 		if slot < log.MaxSlots {
 			p.index.slots[slot/8] |= 1 << (slot % 8)
 		}
-	}
-}
-
-func (p *Pack) indexKind(kind log.Kind) {
-	if kind == log.KindDeltas {
-		p.index.format = max(p.index.format, deltaFormat)
 	}
 }
 

@@ -53,6 +53,8 @@ type RestoreLine struct {
 	// target time. Because clocks differ, the line that lists such a slot in its Slots may still be
 	// importing it or have none of it. This line's copy is then used.
 	Uncertain *slotmap.Set
+	// Moves is set if any requested slot has changed owners within a minute of the target time.
+	Moves *MoveLog
 	// Open lists the requested slots whose keys are split between this line and another one, which
 	// is also in the plan and has a matching entry. If both have a key, the owner's copy wins.
 	Open []OpenSlot
@@ -274,6 +276,7 @@ func (p *planner) planTime() (*Restore, error) {
 	if len(p.out.Lines) == 0 {
 		return nil, p.notRestorable(wall, "the slots had no owner")
 	}
+	p.planMoves(wall)
 	return p.out, nil
 }
 

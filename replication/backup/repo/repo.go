@@ -47,13 +47,14 @@ import "github.com/cairndb/cairn/engine/log"
 const Version = 1
 
 // MaxFormat is the newest data format of the stores and logs that this package accepts. If a
-// store's data format is above 1, that format is used as the version of the store's manifests and
-// of the piece that raises its log to the format. Older releases therefore reject exactly the
-// restores that they cannot read.
+// store's data format is above contentVersion, it is the version of the store's manifests and of
+// the piece that raises its log to the format. Older releases therefore reject the restores that
+// they cannot read.
 const MaxFormat = 4
 
-// deltaFormat is the version of every piece that has a record of the kind log.KindDeltas.
-const deltaFormat = 4
+// contentVersion is the lowest version of new manifests and pieces. The releases that reject it do
+// not know numbered heads, and would restore an older state.
+const contentVersion = 4
 
 // Identity records which cluster owns the bucket. Other clusters do not write to or delete from it.
 type Identity struct {

@@ -101,6 +101,19 @@ func TestFlippedBits(t *testing.T) {
 	}
 }
 
+// Releases before 1.0.0-rc.1 accept versions up to 3, and that release accepts 4.
+func TestOnlyReleasesWithNumberedHeadsRestore(t *testing.T) {
+	t.Parallel()
+	b := tenDays(t)
+	manifest, err := read(t.Context(), b, mustLoad(t, b).Snapshots[0].Name())
+	if err != nil || !bytes.HasPrefix(manifest, []byte(`{"version":4,`)) {
+		t.Errorf("got the manifest %.20s, %v, want version 4", manifest, err)
+	}
+	if got := new(Index).encode()[8]; got != 4 {
+		t.Errorf("got the log version %d, want 4", got)
+	}
+}
+
 func TestVersions(t *testing.T) {
 	t.Parallel()
 	ctx, b := context.Background(), buckettest.NewMemory(nil)

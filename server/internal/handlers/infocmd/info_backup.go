@@ -37,4 +37,5 @@ func infoBackup(n *node.Node, w *infoWriter) {
 	w.field("backup_snapshot_interval_seconds", int64(n.Config.BackupSnapshotInterval().Seconds()))
 	w.field("backup_snapshot_error", command.OneLine(s.SnapshotError))
 	w.field("backup_cleanup_error", command.OneLine(s.CleanupError))
+	w.flag("backup_lacks_log", s.LacksLog)
 }

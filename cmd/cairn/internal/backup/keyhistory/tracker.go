@@ -264,8 +264,9 @@ func classify(before, after *version, e *effects) (c Change, changed bool) {
 		return c, false
 	case e.deleted || e.flushed || before.Type != after.Type || before.ID != 0 && before.ID != after.ID:
 		c.Kind = Written
-	case !e.elements && before.ID == after.ID && before.sameValue(after) && before.ExpireAt != after.ExpireAt:
+	case !e.elements && before.ID == after.ID && before.sameValue(after):
 		c.Kind = TTLChanged
+		return c, before.ExpireAt != after.ExpireAt
 	case after.Type == keys.TypeString:
 		c.Kind = Written
 	default:

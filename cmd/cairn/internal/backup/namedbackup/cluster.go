@@ -24,12 +24,12 @@ import (
 // started; the snapshots and logs are uploaded; and finally the cut is stored under its name.
 
 const (
-	// cutPause is the longest that a cut pauses a shard's writes, and cutTries is the number of
-	// attempts.
+	// cutPause is the longest that a cut pauses a shard's writes, and cutTries is the minimum number
+	// of attempts.
 	cutPause = 250 * time.Millisecond
 	cutTries = 12
-	// inexactCutTimeout is how long a cut without a pause is retried while slots change owners.
-	inexactCutTimeout = 10 * time.Second
+	// cutTimeout is how long a cut is retried.
+	cutTimeout = 10 * time.Second
 	// backupTries is the number of attempts at the whole backup if failovers interrupt it.
 	backupTries    = 3
 	requestTimeout = 5 * time.Second

@@ -8,17 +8,18 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/loss"
 	wal "github.com/cairndb/cairn/engine/log"
 	"github.com/cairndb/cairn/engine/wake"
 	"github.com/cairndb/cairn/replication/backup/repo"
 	"github.com/cairndb/cairn/server/wire"
 )
 
-// cut chooses an offset in each shard's log. It tries for an exact cut, taken while writes are
-// paused on all shards, and falls back to offsets from about the same time.
+// cut chooses an offset in each shard's log, while writes are paused on all shards. If that keeps
+// failing and the user accepts it, the offsets are only from about the same time.
 func (b *clusterBackup) cut(ctx context.Context, result *Result) error {
 	var why error
-	for try := range cutTries {
+	for try, until := 0, time.Now().Add(cutTimeout); try < cutTries || time.Now().Before(until); try++ {
 		// Back off, because slots may be changing owners.
 		if err := wake.Sleep(ctx, time.Duration(try)*25*time.Millisecond); err != nil {
 			return err
@@ -33,19 +34,10 @@ func (b *clusterBackup) cut(ctx context.Context, result *Result) error {
 		}
 		why = err
 	}
-	for until := time.Now().Add(inexactCutTimeout); ; {
-		_, err := b.tryCut(0)
-		if err == nil {
-			b.monitor.printf("could not pause all shards at one instant (%v); their states may be a few milliseconds apart", why)
-			return nil
-		}
-		if errors.Is(err, errShardChanged) || time.Now().After(until) {
-			return fmt.Errorf("%w: %w", errShardChanged, err)
-		}
-		if err := wake.Sleep(ctx, 50*time.Millisecond); err != nil {
-			return err
-		}
+	if _, err := b.tryCut(0); err != nil {
+		return fmt.Errorf("%w: %w", errShardChanged, err)
 	}
+	return b.req.Losses.Check(loss.AllowInexact, "failed to pause all shards at one instant (%v), so their states would be a few milliseconds apart", why)
 }
 
 var errPauseExpired = errors.New("writes were not paused long enough on all shards")

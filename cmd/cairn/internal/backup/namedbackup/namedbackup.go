@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/loss"
 	"github.com/cairndb/cairn/server/wire"
 )
 
@@ -28,6 +29,7 @@ type Request struct {
 	Background bool
 	// StorageTimeout is how long a node's uploads may keep failing; 0 waits indefinitely.
 	StorageTimeout time.Duration
+	Losses         *loss.Policy
 	// Progress receives the progress, and the reasons for any delays.
 	Progress io.Writer
 }

@@ -49,6 +49,14 @@ func (j *Job) printSnapshotFallback(s repo.SnapshotRef) {
 	fmt.Fprintf(j.req.Stderr, "the snapshot of %s is corrupt; using an older one and replaying more log\n", repo.FormatTime(time.UnixMilli(s.Wall)))
 }
 
+// checkPlan returns an error if a plan would restore less than the user has asked for.
+func (j *Job) checkPlan(ctx context.Context, listing *repo.Listing, want repo.Target, plan *repo.Restore) error {
+	if err := j.requireNewest(listing, want, plan.Time); err != nil {
+		return err
+	}
+	return (&backup.Fetcher{Bucket: j.bucket, Opener: j.opener}).CheckMoves(ctx, plan)
+}
+
 // requireNewest returns an error if the user asked for the newest state, but the plan stops early
 // because later log is unusable. Only the user can accept the loss of those writes, with --at.
 func (j *Job) requireNewest(listing *repo.Listing, want repo.Target, pointInTime time.Time) error {

@@ -86,6 +86,9 @@ func (j *intoJob) run(ctx context.Context, scratch string) (err error) {
 		if plan, err = planInto(ctx, view, target, j.replacesDefinitions(view.selection)); err != nil {
 			return unchanged(err)
 		}
+		if err := j.checkRenewed(ctx, view, target); err != nil {
+			return unchanged(err)
+		}
 		if j.to.Flush {
 			return j.confirmFlush(ctx, plan, view.selection, target)
 		}
@@ -128,6 +131,9 @@ func (j *intoJob) apply(ctx context.Context, plan *intoPlan, view *backupView) e
 	default:
 		return fmt.Errorf("the restore is incomplete: %w. Other keys may have been written; none were deleted", err)
 	}
+	if err := j.checkEvicted(ctx, plan, view); err != nil {
+		return fmt.Errorf("the restore is incomplete: %w", err)
+	}
 	restoresIndexes := len(plan.indexes) > 0 && j.replacesDefinitions(s)
 	if restoresIndexes {
 		if err := j.defineIndexes(ctx, plan.indexes); err != nil {
@@ -166,9 +172,6 @@ func (j *intoJob) apply(ctx context.Context, plan *intoPlan, view *backupView) e
 	}
 	if len(plan.indexes) > 0 && !restoresIndexes {
 		fmt.Fprintf(j.req.Stderr, "the definitions of search indexes were not changed: only --replace without a filter restores %s\n", indexdef.Names(plan.indexes))
-	}
-	if len(plan.temporary) > 0 {
-		fmt.Fprintf(j.req.Stderr, "temporary search indexes were not restored, because their expiry would delete keys: %s\n", indexdef.Names(plan.temporary))
 	}
 	return nil
 }
@@ -258,7 +261,7 @@ func (p *shardView) replay(ctx context.Context, snapshot *load.Snapshot, yield f
 	return snapshot.Keys(yield)
 }
 
-// deleteNewer deletes the selected keys that the backup does not have.
+// deleteNewer deletes the selected keys that did not exist at the time of the backup.
 func (j *intoJob) deleteNewer(ctx context.Context, view *backupView) (deleted int64, err error) {
 	l, err := load.New(ctx, j.to.Target)
 	if err != nil {
@@ -274,7 +277,7 @@ func (j *intoJob) deleteNewer(ctx context.Context, view *backupView) (deleted in
 			if !view.selection.has(db, name) {
 				return nil
 			}
-			if found, err := view.has(db, name); found || err != nil {
+			if found, err := view.hadAt(j.pointInTime, db, name); found || err != nil {
 				return err
 			}
 			if err := yield([]string{"SELECT", strconv.Itoa(db)}); err != nil {

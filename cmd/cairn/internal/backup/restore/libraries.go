@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/cli/human"
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/loss"
 	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/engine/rdb"
 	"github.com/cairndb/cairn/replication/backup/repo"
@@ -15,23 +16,23 @@ import (
 
 // Each shard has its own function libraries, so a store that combines shards needs the libraries of
 // all of them. A node cannot serve any function if two of its libraries share a name or a
-// function's name. In such a conflict, the store therefore keeps the library that it already has.
+// function's name. If the user accepts such a conflict, the store keeps the library that it has.
 
 // mergeLibraries implements backup.Restorer.Merge.
-func mergeLibraries(into, from *engine.Store, line *repo.RestoreLine) (leftOut []string, err error) {
+func (j *Job) mergeLibraries(into, from *engine.Store, line *repo.RestoreLine) error {
 	have, err := librariesOf(into)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	fromBackup, err := librariesOf(from)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	fromBackup = slices.DeleteFunc(fromBackup, func(code []byte) bool {
 		return slices.ContainsFunc(have, func(existing []byte) bool { return bytes.Equal(existing, code) })
 	})
 	if len(fromBackup) == 0 {
-		return nil, nil
+		return nil
 	}
 	names := libraryNames{libraries: map[string]bool{}, functions: map[string]string{}}
 	var merged []byte
@@ -41,8 +42,11 @@ func mergeLibraries(into, from *engine.Store, line *repo.RestoreLine) (leftOut [
 		case i < len(have):
 			names.unknown = err
 		default:
-			leftOut = append(leftOut, fmt.Sprintf("a function library of shard %.8s (slots %s): %v",
-				line.Line, human.Shorten(repo.FormatSlots(line.Slots), 40), err))
+			err = j.req.Losses.Check(loss.Partial, "a function library of shard %.8s (slots %s) cannot be restored: %v",
+				line.Line, human.Shorten(repo.FormatSlots(line.Slots), 40), err)
+			if err != nil {
+				return err
+			}
 			continue
 		}
 		merged = rdb.AppendLibrary(merged, code)
@@ -51,9 +55,9 @@ func mergeLibraries(into, from *engine.Store, line *repo.RestoreLine) (leftOut [
 	defer t.Discard()
 	t.LockWorld()
 	if err := t.SetLibraries(merged); err != nil {
-		return nil, err
+		return err
 	}
-	return leftOut, t.Commit()
+	return t.Commit()
 }
 
 func librariesOf(s *engine.Store) (codes [][]byte, err error) {

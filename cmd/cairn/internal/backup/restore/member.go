@@ -86,7 +86,7 @@ func (m *Member) restore(ctx context.Context) error {
 	// Every member plans, so that each reports an impossible request without waiting for the others.
 	plan, err := repo.Plan(j.listing, want)
 	if err == nil {
-		err = j.requireNewest(j.listing, want, plan.Time)
+		err = j.checkPlan(ctx, j.listing, want, plan)
 	}
 	if err != nil {
 		return err

@@ -20,9 +20,8 @@ type intoPlan struct {
 	missing      []string              // named keys that are not in the backup
 	libraries    int                   // function libraries in the backup
 	indexes      []indexdef.Definition // permanent search indexes in the backup
-	// temporary indexes are never restored, because their expiry would delete the target's own keys.
-	temporary []indexdef.Definition
-	flushed   []shardFlush // the slots that are emptied first
+	evictions    string                // see liveTarget.evictions
+	flushed      []shardFlush          // the slots that are emptied first
 
 	// Counting these takes a scan of the target, so they are set only for the confirmation.
 	overwritten, deleted int
@@ -57,10 +56,13 @@ func planInto(ctx context.Context, view *backupView, target liveTarget, withDefi
 		if p.indexes, err = indexdef.FromStore(view.shards[0].store); err != nil {
 			return nil, err
 		}
-		p.indexes, p.temporary = indexdef.SplitTemporary(p.indexes)
+		p.indexes, _ = indexdef.SplitTemporary(p.indexes)
 	}
 	if n := len(p.indexes); n > 0 && withDefinitions {
 		p.lastDatabase = max(p.lastDatabase, p.indexes[n-1].DB)
+	}
+	if p.evictions, err = target.evictions(); err != nil {
+		return nil, err
 	}
 	return p, target.requireDatabase(p.lastDatabase)
 }
@@ -81,8 +83,10 @@ func (j *intoJob) confirm(ctx context.Context, p *intoPlan, view *backupView, ta
 		found, err := view.has(db, name)
 		if found {
 			p.overwritten++
-		} else if j.to.Exact {
-			p.deleted++
+		} else if err == nil && j.to.Exact {
+			if found, err = view.hadAt(j.pointInTime, db, name); !found {
+				p.deleted++
+			}
 		}
 		return err
 	})

@@ -24,7 +24,7 @@ import (
 
 // ToRDB restores into a scratch directory and exports it as a new RDB file. The scratch directory
 // is created in scratch, or next to the file if scratch is empty.
-func (j *Job) ToRDB(ctx context.Context, scratch, path string, format rdb.Format, losses *loss.Policy) error {
+func (j *Job) ToRDB(ctx context.Context, scratch, path string, format rdb.Format) error {
 	if err := j.loadListing(ctx); err != nil {
 		return err
 	}
@@ -46,7 +46,7 @@ func (j *Job) ToRDB(ctx context.Context, scratch, path string, format rdb.Format
 		fmt.Fprintf(j.req.Stdout, "%s already holds the restored data; %s would be written from it\n", j.dir, path)
 		return nil
 	}
-	w, err := j.writeRDB(ctx, format, losses)
+	w, err := j.writeRDB(ctx, format)
 	if err != nil {
 		return fmt.Errorf("%w (the downloaded data is in %s; run the same command again to resume)", err, j.dir)
 	}
@@ -63,7 +63,7 @@ func (j *Job) scratchName() string {
 }
 
 // writeRDB writes a temporary file and renames it, so that a partial RDB file is never visible.
-func (j *Job) writeRDB(ctx context.Context, format rdb.Format, losses *loss.Policy) (w rdb.FileStats, err error) {
+func (j *Job) writeRDB(ctx context.Context, format rdb.Format) (w rdb.FileStats, err error) {
 	o := storeOptions()
 	o.ReadOnly = true
 	store, err := backup.OpenRestored(j.dir, o) // the lock excludes other processes
@@ -85,7 +85,7 @@ func (j *Job) writeRDB(ctx context.Context, format rdb.Format, losses *loss.Poli
 	stopBar := progress.NewBar(j.req.Stderr, "writing "+filepath.Base(j.export), "MiB", 0).Follow(&counted.written)
 	buffered := bufio.NewWriterSize(counted, 1<<20)
 	if w, err = rdb.WriteFileAs(ctx, buffered, store, format); errors.Is(err, rdb.ErrOmits) {
-		if err = losses.Check(loss.Partial, "%s, which --rdb-format cairn keeps", w.Omissions()); err == nil {
+		if err = j.req.Losses.Check(loss.Partial, "%s, which --rdb-format cairn keeps", w.Omissions()); err == nil {
 			w, err = rdb.WritePartialFile(ctx, buffered, store, format)
 		}
 	}

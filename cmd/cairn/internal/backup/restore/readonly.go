@@ -54,7 +54,7 @@ func (s *Source) OpenView(ctx context.Context, o ViewOptions) (*View, error) {
 	j := NewJob(s.Bucket, s.Opener, Request{
 		URL: s.Bucket.String(), At: o.At, Branch: o.Branch, TTL: backup.TTLKeep, Stdout: io.Discard, Stderr: o.Progress,
 	})
-	j.frozen = true
+	j.frozen, j.keysOnly = true, true
 	err := j.loadListing(ctx)
 	if err != nil {
 		return nil, err
@@ -124,7 +124,7 @@ func (j *Job) openKeyImage(ctx context.Context, dir string, want repo.Target, db
 	if err != nil {
 		return nil, err
 	}
-	if err := j.requireNewest(j.listing, want, plan.Time); err != nil {
+	if err := j.checkPlan(ctx, j.listing, want, plan); err != nil {
 		return nil, err
 	}
 	j.pointInTime = plan.Time

@@ -16,9 +16,11 @@ import (
 
 	"github.com/cairndb/cairn/cluster/slotmap"
 	"github.com/cairndb/cairn/cmd/cairn/internal/cli/human"
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/loss"
 	"github.com/cairndb/cairn/cmd/cairn/internal/cli/progress"
 	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/slotshare"
 	"github.com/cairndb/cairn/engine"
+	"github.com/cairndb/cairn/engine/search/index"
 	"github.com/cairndb/cairn/engine/types"
 	"github.com/cairndb/cairn/replication/backup"
 	"github.com/cairndb/cairn/replication/backup/bucket"
@@ -44,9 +46,10 @@ type Request struct {
 	TTL         backup.TTL
 	// DryRun prints the plan and an estimate instead of restoring.
 	DryRun bool
+	Losses *loss.Policy
 	// Command is the command line that resumes the restore. An incomplete directory records it.
 	Command string
-	// Stdout receives the plan and the result, and Stderr the progress and warnings.
+	// Stdout receives the plan and the result, and Stderr the progress.
 	Stdout, Stderr io.Writer
 }
 
@@ -61,7 +64,8 @@ type Job struct {
 	dir          string // where the store is built
 	export       string // the file that ToRDB writes
 	pointInTime  time.Time
-	frozen       bool         // the store is for a View
+	frozen       bool         // the store retains the keys that have expired since pointInTime
+	keysOnly     bool         // its function libraries and search indexes are not used
 	beforeFinish func() error // see backup.Restorer.BeforeFinish
 }
 
@@ -106,15 +110,16 @@ func (j *Job) restore(ctx context.Context, listing *repo.Listing, want repo.Targ
 	if err != nil {
 		return err
 	}
-	if err := j.requireNewest(listing.Without(corrupt...), want, plan.Time); err != nil {
+	if err := j.checkPlan(ctx, listing.Without(corrupt...), want, plan); err != nil {
 		return err
 	}
 	r.Moment, j.pointInTime = plan.Time, plan.Time
 	restorer := &backup.Restorer{Bucket: j.bucket, Opener: j.opener, Plan: plan, Options: storeOptions(), TTL: j.req.TTL, BeforeFinish: j.beforeFinish}
 	if j.frozen {
 		restorer.Options = FrozenOptions(plan.Time)
-	} else {
-		restorer.Merge = mergeLibraries
+	}
+	if !j.keysOnly {
+		restorer.Merge, restorer.Adjust = j.mergeLibraries, j.removeTemporaryIndexes
 	}
 	if restorer.Snapshots, err = backup.LoadSnapshots(ctx, j.bucket, plan); err != nil {
 		return err
@@ -162,8 +167,14 @@ func (j *Job) build(ctx context.Context, restorer *backup.Restorer, r *backup.Re
 	err := restorer.Run(ctx, r)
 	stopBar()
 	bars.End()
-	for _, text := range r.LeftOut {
-		fmt.Fprintln(j.req.Stderr, "left out: "+text)
+	return err
+}
+
+// removeTemporaryIndexes prevents the expiry of such an index from deleting the restored keys.
+func (j *Job) removeTemporaryIndexes(store *engine.Store) error {
+	removed, err := index.RemoveTemporaries(store)
+	for _, e := range removed {
+		fmt.Fprintf(j.req.Stderr, "a temporary search index of database %d was not restored, because its expiry would delete keys: %.100q\n", e.DB, e.Name)
 	}
 	return err
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"path/filepath"
+	"time"
 
 	"github.com/cairndb/cairn/cluster/slotmap"
 	"github.com/cairndb/cairn/engine"
@@ -45,17 +46,35 @@ func (p *backupView) has(db int, name string) (bool, error) {
 	return false, nil
 }
 
+// hadAt reports whether the backup contains a key whose expiry time is not before at.
+func (p *backupView) hadAt(at time.Time, db int, name string) (found bool, err error) {
+	for i := 0; i < len(p.shards) && !found && err == nil; i++ {
+		err = p.shards[i].read(db, name, func(t *engine.Txn, k engine.Key) error {
+			defer t.IgnoreExpiry(t.IgnoreExpiry(true))
+			r, exists, err := t.Get(k)
+			found = exists && (r.ExpireAt == 0 || r.ExpireAt >= at.UnixMilli())
+			return err
+		})
+	}
+	return found, err
+}
+
 func (p *shardView) has(db int, name string) (found bool, err error) {
+	err = p.read(db, name, func(t *engine.Txn, k engine.Key) (err error) {
+		_, found, err = t.Get(k)
+		return err
+	})
+	return found, err
+}
+
+// read calls fn unless the key is outside the shard.
+func (p *shardView) read(db int, name string, fn func(*engine.Txn, engine.Key) error) error {
 	if p.slots != nil && !p.slots.Has(keys.Slot([]byte(name))) || db >= p.store.Databases() {
-		return false, nil
+		return nil
 	}
 	k := p.store.Key(name)
 	k.DB = p.store.DB(db)
-	err = p.store.View(func(t *engine.Txn) (err error) {
-		_, found, err = t.Get(k)
-		return err
-	}, k)
-	return found, err
+	return p.store.View(func(t *engine.Txn) error { return fn(t, k) }, k)
 }
 
 // eachKey calls fn for each selected key in the backup.
@@ -121,6 +140,7 @@ func (j *intoJob) openView(ctx context.Context) (*backupView, error) {
 		return nil, err
 	}
 	s := j.to.selection(want.Slots)
+	j.frozen, j.keysOnly = j.to.Exact, !j.replacesDefinitions(s)
 	if s.namesOnly() {
 		wanted := new(slotmap.Set)
 		for _, k := range s.names {
@@ -157,7 +177,7 @@ func (j *Job) openImages(ctx context.Context, want repo.Target, s *selection) (*
 	if err != nil {
 		return nil, err
 	}
-	if err := j.requireNewest(j.listing, want, plan.Time); err != nil {
+	if err := j.checkPlan(ctx, j.listing, want, plan); err != nil {
 		return nil, err
 	}
 	j.pointInTime = plan.Time

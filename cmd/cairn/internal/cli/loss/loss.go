@@ -15,6 +15,8 @@ type Option string
 
 // The options that accept a loss.
 const (
+	// AllowInexact accepts a result whose parts are not from the same instant.
+	AllowInexact Option = "--allow-inexact"
 	// AllowSingleCopy accepts a period in which a shard has only one copy.
 	AllowSingleCopy Option = "--allow-single-copy"
 	// Force accepts a change to a cluster that a safety check has rejected.

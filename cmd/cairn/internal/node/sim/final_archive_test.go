@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/operate/lifecycle"
+	"github.com/cairndb/cairn/engine/fsutil"
 	"github.com/cairndb/cairn/replication/backup/bucket"
 	"github.com/cairndb/cairn/replication/backup/repo"
 	"github.com/cairndb/cairn/server/wire"
@@ -182,5 +183,85 @@ func TestNewShardWaitsForItsFirstBackup(t *testing.T) {
 		}
 		storage.reconnect()
 		m.settle(t, nodes)
+	})
+}
+
+func TestDownNodeWithUnarchivedLogStays(t *testing.T) {
+	skipVariant(t)
+	Run(t, func(t *testing.T, s *Sim) {
+		nodes, storage := drainDuringOutage(t, s)
+		drained := nodes[1]
+		time.Sleep(5 * time.Second)
+		drained.Kill()
+		storage.reconnect()
+		time.Sleep(time.Minute)
+		const want = "may have log that the backup lacks"
+		if err := removeNode(t, s, nodes[0], drained, false); err == nil || !strings.Contains(err.Error(), want) {
+			t.Fatalf("got %v, want an error with %q", err, want)
+		}
+		if err := removeNode(t, s, nodes[0], drained, true); err != nil {
+			t.Fatal(err)
+		}
+	})
+}
+
+// The former primary is removed after a failover, with or without a hole in the archive.
+func TestDownReplicaStaysWhileTheArchiveLacksLog(t *testing.T) {
+	skipVariant(t)
+	for _, hole := range []bool{false, true} {
+		t.Run(strconv.FormatBool(hole), func(t *testing.T) {
+			Run(t, func(t *testing.T, s *Sim) {
+				storage := newBackupStorage(t)
+				nodes := oneShard(t, s, 3, 3, storage.args("--log-segment-size", "1mb")...)
+				old := nodes[0]
+				awaitArchived(t, old)
+				if hole {
+					storage.disconnect()
+					do(t, old, "CONFIG", "SET", "backup-max-held", "1")
+					for range 60 {
+						do(t, old, "SET", "large", strings.Repeat(idOf(t, old), 2500))
+						do(t, old, "DEL", "large")
+					}
+					time.Sleep(time.Minute)
+					storage.reconnect()
+					awaitArchived(t, old)
+				}
+				makePrimary(t, nodes[1])
+				old.Kill()
+				time.Sleep(time.Minute)
+				if got := len(storage.holes()) > 0; got != hole {
+					t.Fatalf("got the holes %v, want any: %v", storage.holes(), hole)
+				}
+				err := removeNode(t, s, nodes[1], old, false)
+				if refused := err != nil && strings.Contains(err.Error(), "its primary lacks that log too"); refused != hole || !hole && err != nil {
+					t.Errorf("got %v, want a refusal: %v", err, hole)
+				}
+			})
+		})
+	}
+}
+
+func TestDifferingReplicaTakesNoSnapshot(t *testing.T) {
+	skipVariant(t)
+	Run(t, func(t *testing.T, s *Sim) {
+		nodes := oneShard(t, s, 2, 3, newBackupStorage(t).args()...)
+		primary, replica := nodes[0], nodes[1]
+		awaitArchived(t, primary)
+		takesSnapshots := func(n *Node) bool { return do(t, n, "CAIRN.CUT", "SNAPSHOT") == "1" }
+		poll.Within(t, "the replica takes the snapshots", time.Minute, func() bool { return takesSnapshots(replica) })
+		others := []string{idOf(t, replica), ""}
+		replica.Stop()
+		primary.Stop()
+		for i, n := range []*Node{primary, replica} {
+			verdict := `{"created": "2000-01-01T00:00:00Z", "differences": [{"id": "` + others[i] + `", "slots": "7"}]}`
+			if err := fsutil.ReplaceFile(n.Disk, DataDir+"/scrub.json", []byte(verdict)); err != nil {
+				t.Fatal(err)
+			}
+			n.Start()
+		}
+		awaitHealthy(t, nodes, 1)
+		if onPrimary, onReplica := takesSnapshots(primary), takesSnapshots(replica); !onPrimary || onReplica {
+			t.Errorf("got snapshots by the primary: %v, and by the replica: %v, want only the first", onPrimary, onReplica)
+		}
 	})
 }

@@ -290,6 +290,7 @@ func (o *Operator) checkEvictions(ctx context.Context, p *Plan, v *view, leaving
 	for _, n := range leaving {
 		o.checkCopies(p, v, n, leaving)
 		o.checkErasable(ctx, p, n)
+		o.checkArchived(p, v, n)
 	}
 	if down := v.filter(func(n *node) bool { return !n.live() && !slices.Contains(leaving, n) }); len(down) > 0 && len(leaving) > 0 {
 		p.warn("Not responding: %s. If cairn cluster status lists a removed node after they return, remove it again.", list(down))
