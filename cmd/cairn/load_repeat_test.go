@@ -153,9 +153,13 @@ func TestLoadReportsIndexFailures(t *testing.T) {
 		mustReply(t, node, strings.Fields(fmt.Sprintf("FT.CREATE %s ON %[1]s PREFIX 1 %[1]s: FILTER @id!=5 SCHEMA %sid AS id NUMERIC %[2]sn AS n NUMERIC "+
 			"%[2]sg AS g GEO %[2]sv AS v VECTOR FLAT 6 TYPE FLOAT32 DIM 2 DISTANCE_METRIC L2", as, root))...)
 		load(exitOK, "0 replaced\n", path, "--as", as, "--key", "other-"+as+":#{id}")
-		load(exitOK, `rejects 2 records because of the field "n"`, path, "--as", as, "--key", as+":#{id}", "--dry-run")
-		load(exitOK, "; 4 indexing failures", path, "--as", as, "--key", as+":#{id}")
-		load(exitOK, `"FT.CREATE"`, path, "--as", as, "--key", as+":#{id}", "--index", as, "--json")
+		load(exitFailure, `rejects 2 records because of the field "n"`, path, "--as", as, "--key", as+":#{id}", "--dry-run")
+		load(exitFailure, "pass --partial", path, "--as", as, "--key", as+":#{id}")
+		if n := mustReply(t, node, "EXISTS", as+":1").Int(); n != 0 {
+			t.Errorf("%s: the failed load has stored a key", as)
+		}
+		load(exitOK, "; 4 indexing failures", path, "--as", as, "--key", as+":#{id}", "--partial")
+		load(exitOK, `"FT.CREATE"`, path, "--as", as, "--key", as+":#{id}", "--index", as, "--json", "--partial")
 		if n := mustReply(t, node, "FT.INFO", as).Field("num_docs").Int(); n != 1 {
 			t.Errorf("%s: the index has %d documents, want 1", as, n)
 		}
@@ -164,7 +168,7 @@ func TestLoadReportsIndexFailures(t *testing.T) {
 	for i := range 300_000 {
 		words = fmt.Appendf(words, "w%d ", i)
 	}
-	load(exitOK, "total-memory allows", saveData(t, "b.csv", string(words)), "--key", "long:#{id}", "--index", "long", "--type", "text=text")
+	load(exitFailure, "total-memory allows", saveData(t, "b.csv", string(words)), "--key", "long:#{id}", "--index", "long", "--type", "text=text")
 }
 
 func TestLoadSavesRejects(t *testing.T) {

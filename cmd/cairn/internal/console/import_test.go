@@ -92,6 +92,10 @@ func TestSecondImport(t *testing.T) {
 		t.Errorf("got the advice %+v, with the choices %+v", p.Advice, p.Choices)
 	}
 	table.Key = "product:#{id}"
+	if p := mustPost[importPreview](v, "import/preview", table); !strings.Contains(p.Error, "rejects 1 record") {
+		t.Errorf("got %+v for a record that the index rejects", p)
+	}
+	table.Partial = true
 	if p := mustPost[importPreview](v, "import/preview", table); p.Counts.Replaced != 1 || !strings.Contains(strings.Join(p.Notes, ""), "rejects 1 record") {
 		t.Errorf("got %+v", p)
 	}

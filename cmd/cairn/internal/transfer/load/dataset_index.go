@@ -70,6 +70,9 @@ func (l *Loader) PrepareDataset(d *Dataset, dryRun bool) error {
 		accepted := d.mapper.AcceptedFields(c.name)
 		c.fields = slices.DeleteFunc(c.fields, func(f *fieldCheck) bool { return slices.Contains(accepted, f.failure.Field) })
 	}
+	if err := d.rejectUnindexable(); err != nil {
+		return err
+	}
 	create := d.Index()
 	if create == nil {
 		return nil

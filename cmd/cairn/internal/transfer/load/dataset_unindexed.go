@@ -3,12 +3,15 @@ package load
 import (
 	"cmp"
 	"fmt"
+	"io"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/cli/human"
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/loss"
+	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/dataset"
 	"github.com/cairndb/cairn/engine/json"
 	"github.com/cairndb/cairn/engine/json/jsonpath"
 	"github.com/cairndb/cairn/engine/search/schema"
@@ -27,12 +30,26 @@ type IndexFailure struct {
 	Examples []string `json:"examples"`
 }
 
+// String lists the examples, which follow the report of the accepted loss.
 func (f IndexFailure) String() string {
-	text := fmt.Sprintf("warning: the index %s rejects %s", quoted(f.Index), human.Count(f.Records, "record", "records"))
+	return f.summary() + ":\n  " + strings.Join(f.Examples, "\n  ")
+}
+
+func (f IndexFailure) summary() string {
+	text := fmt.Sprintf("the index %s rejects %s", quoted(f.Index), human.Count(f.Records, "record", "records"))
 	if f.Field != "" {
 		text += " because of the field " + quoted(f.Field)
 	}
-	return text + "; such keys are stored, but searches do not find them (correct the values, or convert them with --type)\n  " + strings.Join(f.Examples, "\n  ")
+	return text
+}
+
+// check fails unless the policy accepts keys that searches cannot find.
+func (f IndexFailure) check(policy *loss.Policy) error {
+	consequence := "searches cannot find such keys (correct the values, or convert them with --type)"
+	if f.Field == "" {
+		consequence = "they are stored, and searches fail until they are shrunk or deleted"
+	}
+	return policy.Check(loss.Partial, "%s, starting with %s; %s", f.summary(), f.Examples[0], consequence)
 }
 
 // largeRecord is the size in bytes from which a record may exceed a node's memory for indexing one
@@ -228,7 +245,55 @@ func (r *storedRecord) values(input schema.Input) (values [][]byte) {
 
 func failureCount(info wire.Value) int64 { return info.Field("hash_indexing_failures").Int() }
 
-// collectIndexFailures sets d.IndexFailures after the last record.
+// rejectUnindexable fails before anything is written if an existing index would reject a record.
+// The types are known only after Examine, so this takes another pass over the input.
+func (d *Dataset) rejectUnindexable() error {
+	if d.options.Partial || d.Preview || !slices.ContainsFunc(d.indexes, func(c *indexCheck) bool { return len(c.fields) > 0 }) {
+		return nil
+	}
+	defer d.mapper.Rewind()
+	for i, f := range d.files {
+		if err := d.checkFile(i, f); err != nil {
+			return err
+		}
+	}
+	for _, c := range d.indexes {
+		for _, f := range c.fields {
+			if f.failure.Records > 0 {
+				return f.failure.check(d.options.Format.Loss)
+			}
+		}
+		c.fields = nil // they accept all records
+	}
+	return nil
+}
+
+// checkFile passes the records of a file to the index checks. It saves a pipe again.
+func (d *Dataset) checkFile(index int, f *datasetFile) error {
+	copied := &countingWriter{to: f.saved}
+	pipe := io.TeeReader(f.pipe, copied)
+	unreadable := func(*dataset.Record, error) error {
+		d.mapper.SkipNumber()
+		return nil
+	}
+	err := d.read(f, pipe, unreadable, func(r *dataset.Record) error {
+		if write, _, err := d.mapper.Map(r); err == nil && write != nil { // Records reports the others
+			d.stored.reset(write)
+			for _, c := range d.indexes {
+				c.check(&d.stored, func() string { return d.describe(d.positionOf(index, r)) })
+			}
+		}
+		return nil
+	})
+	if err == nil && f.pipe != nil {
+		_, err = io.Copy(io.Discard, pipe)
+		f.pipe = io.LimitReader(f.saved, copied.n)
+	}
+	return cmp.Or(copied.err, err)
+}
+
+// collectIndexFailures sets d.IndexFailures after the last record, and fails unless the user has
+// accepted them.
 func (d *Dataset) collectIndexFailures() error {
 	for _, c := range d.indexes {
 		known := c.before
@@ -245,10 +310,18 @@ func (d *Dataset) collectIndexFailures() error {
 			return err
 		}
 		if info.IsError() {
-			d.left.addRemark(printable(fmt.Sprintf("warning: failed to check that the index %s accepts the large records: %s", quoted(c.name), info.Text)), false)
+			const cause = "failed to check that the index %s accepts the large records: %s"
+			if err := d.options.Format.Loss.Check(loss.Partial, cause, quoted(c.name), printable(info.Text)); err != nil {
+				return err
+			}
 		} else if n, last := failureCount(info)-known, info.Field("Index Errors"); n > 0 {
 			example := fmt.Sprintf("the last error in FT.INFO, key %s: %s", quoted(last.Field("last indexing error key").Text), cmp.Or(last.Field("last indexing error").Text, "unknown"))
 			d.IndexFailures = append(d.IndexFailures, IndexFailure{Index: c.name, Records: n, Examples: []string{printable(example)}})
+		}
+	}
+	for _, f := range d.IndexFailures {
+		if err := f.check(d.options.Format.Loss); err != nil {
+			return err
 		}
 	}
 	return nil

@@ -172,6 +172,9 @@ func (m *Mapper) knowsAll(b *binding) bool {
 	return true
 }
 
+// Rewind makes Map number the records from the start again, after a pass that only checked them.
+func (m *Mapper) Rewind() { m.mapped = 0 }
+
 // AcceptedFields returns the names of the fields of an index that are certain to accept every
 // result of Map, so that the caller need not check them. It is valid after Prepare.
 func (m *Mapper) AcceptedFields(index string) (names []string) {
