@@ -100,7 +100,7 @@ type Request struct {
 	// LoadAll also loads the KNN hits that rank after Offset+Limit on their shard. They can be in
 	// the final result if nearer documents on other shards displace the hits that rank before them.
 	LoadAll bool
-	// Winners, if set, restricts loading to the hits with these keys.
+	// Winners, if set, restricts loading to the hits with these keys. It requires LoadAll.
 	Winners []Hit
 }
 

@@ -24,6 +24,11 @@ func (s *Shard) Search(ctx context.Context, t *engine.Txn, r *Request) (*Result,
 	if limit := s.limits().MaxResults; limit > 0 && r.wanted() > limit {
 		return nil, fmt.Errorf("LIMIT exceeds maximum of %d; see search-max-search-results", limit)
 	}
+	if len(r.Winners) > 0 && !r.LoadAll {
+		// A coordinator of an earlier release would put any hits in place of its own, even if they
+		// are not loaded or normalized. If it gets none, it repeats the search with LoadAll.
+		return &Result{K: -1}, nil
+	}
 	x := &searchRun{run: s.newRun(ctx, t, &r.Query), r: r}
 	defer x.close()
 	res, err := x.search(ctx)

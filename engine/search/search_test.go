@@ -198,6 +198,23 @@ func TestGatherLoadsOnlyWinners(t *testing.T) {
 	}
 }
 
+// A coordinator of an earlier release sends Winners without LoadAll, and uses any returned hits as
+// they are.
+func TestEarlierCoordinatorGetsNoWinners(t *testing.T) {
+	t.Parallel()
+	f := declare(t, "SCHEMA n NUMERIC")
+	f.write("HSET", "k", "n", "1")
+	r := request("*")
+	r.Winners = []Hit{{Key: []byte("k")}}
+	for want, loadAll := range []bool{false, true} {
+		r.LoadAll = loadAll
+		res, err := f.shard.Search(t.Context(), nil, r)
+		if must(t, err); len(res.Hits) != want {
+			t.Errorf("LoadAll %t: got %d hits, want %d", loadAll, len(res.Hits), want)
+		}
+	}
+}
+
 func TestSingleShardOmitsEarlierPages(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, 100)

@@ -4,11 +4,13 @@ import (
 	"cmp"
 	"errors"
 	"hash/maphash"
+	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
 
 	"github.com/cairndb/cairn/engine"
+	"github.com/cairndb/cairn/engine/search/expr"
 	"github.com/cairndb/cairn/engine/search/guard"
 	"github.com/cairndb/cairn/engine/search/index"
 	"github.com/cairndb/cairn/engine/search/plan"
@@ -16,8 +18,8 @@ import (
 	"github.com/cairndb/cairn/engine/search/source"
 )
 
-// A query reads its shard as of one instant between two commits, without blocking writes. From that
-// instant on, a commit first copies the values that the query would read from the keys that it
+// A query reads its shard as of one instant between two commits, without locking all its keys. From
+// that instant on, a commit first copies the values that the query would read from the keys that it
 // changes. The query uses these copies instead of the keys, and instead of any documents that the
 // index has made from their later states.
 //
@@ -35,8 +37,8 @@ const (
 	quickCopyBytes = 256 << 10
 	// savedOverhead is the memory of an entry of snapshot.saved, beyond its name and values.
 	savedOverhead = 192
-	// lostBits is the size of the filter snapshot.lost.
-	lostBits = 1 << 20
+	// maxLost limits snapshot.lost to about 1 MiB.
+	maxLost = 50_000
 )
 
 // snapshot implements engine.Observer.
@@ -54,9 +56,9 @@ type snapshot struct {
 	mu     sync.Mutex
 	saved  map[string]*savedKey
 	memory plan.Account
-	// lost is a Bloom filter with one hash function, of the keys that changed when memory was full.
-	lost     *[lostBits / 64]uint64
-	replaced bool // the state of all keys is lost
+	// lost has the hashes of the names of the changed keys that did not fit in memory.
+	lost     map[uint64]struct{}
+	replaced bool // the state of all keys is lost, except for those in saved
 }
 
 // The phases of a query, each of which needs less of a changed key.
@@ -77,11 +79,6 @@ type savedKey struct {
 }
 
 var lostSeed = maphash.MakeSeed()
-
-func lostBit(name []byte) (word int, mask uint64) {
-	bit := maphash.Bytes(lostSeed, name) % lostBits
-	return int(bit / 64), 1 << (bit % 64)
-}
 
 // openSnapshot sets x.snapshot to the current state, for x.schema and x.loader.
 func (x *run) openSnapshot() {
@@ -127,7 +124,7 @@ func (s *snapshot) Changing(t *engine.Txn, k engine.Key) {
 		return
 	}
 	saved := new(savedKey)
-	saved.err = s.copyKey(t, k, saved)
+	saved.err = s.copyKey(t, k, saved, s.available())
 	t.Discard()
 	phase := s.phase.Load()
 	if phase > opening && !saved.found && saved.err == nil {
@@ -139,23 +136,48 @@ func (s *snapshot) Changing(t *engine.Txn, k engine.Key) {
 	s.save(k.Name, saved)
 }
 
-func (s *snapshot) copyKey(t *engine.Txn, k engine.Key, to *savedKey) (err error) {
+// available returns the memory for the next copy. An idle cursor keeps its copies for minutes, so it
+// must leave memory for other queries.
+func (s *snapshot) available() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return int(min(s.memory.FairShare(), math.MaxInt32))
+}
+
+// copyKey reports ErrSnapshot as soon as it is clear that the indexed values or the row exceed the
+// available bytes, because the commit waits for the copy.
+func (s *snapshot) copyKey(t *engine.Txn, k engine.Key, to *savedKey, available int) (err error) {
 	defer guard.Recover(&err) // a query must not fail the commit
 	t.SetNow(s.now)
 	extract := source.ExtractWithin
 	if s.values <= quickCopyBytes {
 		extract = source.ExtractSmall
 	}
-	if to.raw, to.found, err = extract(t, k, s.schema, s.values); err != nil || !to.found {
+	to.raw, to.found, err = extract(t, k, s.schema, min(s.values, available))
+	if errors.Is(err, source.ErrTooLarge) && available < s.values {
+		return ErrSnapshot
+	}
+	if err != nil || !to.found {
 		return err
 	}
 	if s.loader != nil {
-		to.row, to.rowErr = s.loader.LoadWithin(t, k, s.rowBytes)
+		to.row, to.rowErr = s.copyRow(t, k, available)
 	}
 	if s.payloadBytes > 0 {
 		to.payload, err = source.Payload(t, k, s.schema, s.payloadBytes, s.values)
 	}
 	return err
+}
+
+func (s *snapshot) copyRow(t *engine.Txn, k engine.Key, available int) (expr.Row, error) {
+	if s.loader.WholeKeyExceeds(t, k, available) {
+		return nil, ErrSnapshot
+	}
+	row, err := s.loader.LoadWithin(t, k, min(s.rowBytes, available))
+	if errors.Is(err, source.ErrTooLarge) && available < s.rowBytes {
+		err = ErrSnapshot
+	}
+	return row, err
 }
 
 func (s *snapshot) save(name []byte, saved *savedKey) {
@@ -164,18 +186,28 @@ func (s *snapshot) save(name []byte, saved *savedKey) {
 	defer s.mu.Unlock()
 	switch {
 	case s.phase.Load() == closed:
-	case s.memory.Charge(bytes) != nil:
+	case errors.Is(saved.err, ErrSnapshot) || bytes > s.memory.FairShare():
+		s.lose(name)
+	case s.memory.Charge(bytes) != nil: // other queries have just taken the memory
 		s.memory.Refund(bytes)
-		if s.lost == nil {
-			s.lost = new([lostBits / 64]uint64)
-		}
-		word, mask := lostBit(name)
-		s.lost[word] |= mask
+		s.lose(name)
 	case s.saved == nil:
 		s.saved = map[string]*savedKey{string(name): saved}
 	default:
 		s.saved[string(name)] = saved
 	}
+}
+
+// lose records that a key has changed without a copy. The caller must hold mu.
+func (s *snapshot) lose(name []byte) {
+	if s.replaced || len(s.lost) == maxLost {
+		s.lost, s.replaced = nil, true
+		return
+	}
+	if s.lost == nil {
+		s.lost = map[uint64]struct{}{}
+	}
+	s.lost[maphash.Bytes(lostSeed, name)] = struct{}{}
 }
 
 // Replaced gives up the state of all keys.
@@ -200,7 +232,7 @@ func (s *snapshot) find(name []byte) (*savedKey, error) {
 		return nil, ErrSnapshot
 	}
 	if s.lost != nil {
-		if word, mask := lostBit(name); s.lost[word]&mask != 0 {
+		if _, lost := s.lost[maphash.Bytes(lostSeed, name)]; lost {
 			return nil, ErrSnapshot
 		}
 	}

@@ -3,6 +3,7 @@ package search
 import (
 	"context"
 	"errors"
+	"runtime"
 	"strconv"
 	"strings"
 	"sync"
@@ -101,6 +102,90 @@ func TestCursorReadsItsSnapshot(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// openCursor starts an aggregation that loads whole keys.
+func (f *fixture) openCursor(text string) *Rows {
+	f.t.Helper()
+	rows, err := f.shard.Rows(f.t.Context(), nil, &request(text).Query, Wanted{Load: source.Selection{All: true}})
+	must(f.t, err)
+	f.t.Cleanup(func() { must(f.t, rows.Close()) })
+	return rows
+}
+
+func (f *fixture) expectRows(rows *Rows, want int, wantErr error) {
+	f.t.Helper()
+	for n := 0; ; n++ {
+		if _, ok, err := rows.Next(f.t.Context()); !ok {
+			if n != want || !errors.Is(err, wantErr) {
+				f.t.Errorf("got %d rows and %v, want %d and %v", n, err, want, wantErr)
+			}
+			return
+		}
+	}
+}
+
+// The test is not parallel, because it measures the allocations of the process.
+func TestIdleCursorsCopyOnlyWhatFits(t *testing.T) {
+	const cursors, keyBytes = 100, 2 << 20
+	f := declare(t, "SCHEMA state TAG")
+	f.limits.MaxBytes = 8 << 20
+	for i := range 64 {
+		f.write("HSET", "large", "state", "on", strconv.Itoa(i), strings.Repeat("x", keyBytes/64))
+	}
+	var all []*Rows
+	for range cursors {
+		all = append(all, f.openCursor("*"))
+	}
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	f.write("HSET", "large", "state", "off")
+	runtime.ReadMemStats(&after)
+	if copies := (after.TotalAlloc - before.TotalAlloc) / keyBytes; copies > cursors/2 {
+		t.Errorf("the write allocated %d times the size of the key", copies)
+	}
+	f.expectRows(all[0], 1, nil)
+	f.expectRows(all[cursors-1], 0, ErrSnapshot)
+}
+
+func TestAbandonedCursorLeavesMemory(t *testing.T) {
+	t.Parallel()
+	f := declare(t, "SCHEMA state TAG")
+	f.limits.MaxBytes = 8 << 20
+	write := func(state string, keys int) {
+		for i := range keys {
+			f.write("HSET", state+strconv.Itoa(i), "state", state, "data", strings.Repeat("x", 100<<10))
+		}
+	}
+	write("old", 90)
+	write("new", 25) // more than a query may use regardless of others
+	f.openCursor("*")
+	write("old", 90)
+	rows := f.openCursor("@state:{new}")
+	write("new", 25)
+	f.expectRows(rows, 25, nil)
+}
+
+func TestLostKeysDoNotFailOtherKeys(t *testing.T) {
+	t.Parallel()
+	s := new(snapshot)
+	s.memory.Limit = 1
+	name := func(i int) []byte { return []byte(strconv.Itoa(i)) }
+	const lost = 50_000
+	for i := range lost {
+		s.save(name(i), new(savedKey))
+	}
+	for i := range 2 * lost {
+		if _, err := s.find(name(i)); errors.Is(err, ErrSnapshot) != (i < lost) {
+			t.Fatalf("key %d: got %v", i, err)
+		}
+	}
+	s.save(name(lost), new(savedKey)) // one too many to record
+	for _, i := range []int{0, lost} {
+		if _, err := s.find(name(i)); !errors.Is(err, ErrSnapshot) {
+			t.Errorf("key %d: got %v, want %v", i, err, ErrSnapshot)
+		}
 	}
 }
 

@@ -51,7 +51,7 @@ func (f *follower) activate(d *definition, stale bool) *index {
 		ix = &index{id: d.id, name: n, args: d.Args, schema: d.schema, created: time.Now(), physical: f.physicalDB(d.DB)}
 		ix.unverified, ix.stale = allSlots(), roaring.New()
 		f.register(ix)
-	} else if ix.failures.count > 0 {
+	} else if ix.failures.count > 0 && f.store.DBCounts(ix.physical).Keys <= f.m.o.smallDB {
 		f.recountFailures(ix)
 	}
 	f.lock()
@@ -68,7 +68,8 @@ func (f *follower) activate(d *definition, stale bool) *index {
 }
 
 // recountFailures makes an adopted index report the failures of a new one. A key that cannot be
-// indexed has no document, so a backfill finds it again.
+// indexed has no document, so a backfill finds it again. Queries wait for the backfill, so in a
+// large database the index keeps its counters instead.
 func (f *follower) recountFailures(ix *index) {
 	f.cancelPass(ix)
 	f.lock()

@@ -122,3 +122,27 @@ func TestRecreatedIndexCountsItsOwnFailures(t *testing.T) {
 		}
 	}
 }
+
+func TestRecreatedLargeIndexAnswersAtOnce(t *testing.T) {
+	t.Parallel()
+	const definition = "PREFIX 1 a: SCHEMA n NUMERIC"
+	n := newNode(t, Options{smallDB: 1})
+	f := n.useManualFollower()
+	for key, value := range map[string]string{"a:valid": "1", "a:invalid": "two"} {
+		n.update(func(t *engine.Txn) error { return setHash(t, n.key(0, key), "n", value) })
+	}
+	n.done(f.m.Put(n.ctx, n.entry(0, "i", definition)))
+	f.viewNow()
+	f.finishBackfills()
+	before, err := f.m.Info(n.ctx, 0, "i")
+	n.must(err)
+	n.done(f.m.Put(n.ctx, n.entry(0, "i", "")))
+	n.done(f.m.Put(n.ctx, n.entry(0, "i", definition)))
+	if f.viewNow() == nil {
+		t.Fatal("queries wait for the adopted index")
+	}
+	info, err := f.m.Info(n.ctx, 0, "i")
+	if n.must(err); info.Docs != 1 || info.Failures == 0 || info.Failures != before.Failures || info.Indexing {
+		t.Errorf("got %+v", info)
+	}
+}

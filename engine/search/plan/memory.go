@@ -3,6 +3,7 @@ package plan
 import (
 	"errors"
 	"fmt"
+	"math"
 	"sync/atomic"
 )
 
@@ -45,6 +46,20 @@ func (a *Account) Charge(bytes int64) error {
 		return fmt.Errorf("%w (%d bytes for all)", ErrContended, a.Limit)
 	}
 	return nil
+}
+
+// FairShare returns how many more bytes the query can charge, and still leave as much of the shared
+// limit free as it uses. Queries that stay within it never take all memory from later ones.
+func (a *Account) FairShare() int64 {
+	if a.Limit <= 0 {
+		return math.MaxInt64
+	}
+	left := a.Limit - a.bytes
+	if a.Shared != nil {
+		free, reserved := a.Limit-a.Shared.Load(), max(0, a.bytes-unreservedBytes)
+		left = min(left, max(0, unreservedBytes-a.bytes)+max(0, free-reserved)/2)
+	}
+	return max(0, left)
 }
 
 // Exceeded returns the error for a query that needs more than Limit.

@@ -128,6 +128,16 @@ func (l *Loader) LoadWithin(t *engine.Txn, k engine.Key, limit int) (expr.Row, e
 	return nil, nil
 }
 
+// WholeKeyExceeds reports whether l selects all of a key whose stored size exceeds limit. It reads
+// only the key's header.
+func (l *Loader) WholeKeyExceeds(t *engine.Txn, k engine.Key, limit int) bool {
+	if !l.sel.All {
+		return false
+	}
+	rec, found, _ := t.Get(k) // the caller's next read reports the error
+	return found && rec.Bytes > uint64(limit)
+}
+
 func text(s string) expr.Value { return expr.Value{Kind: expr.String, Str: s} }
 
 func number(f float64) expr.Value { return expr.Value{Kind: expr.Number, Num: f} }
