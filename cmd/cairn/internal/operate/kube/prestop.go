@@ -104,7 +104,8 @@ func (p *PreStop) Run(ctx context.Context) error {
 // waiter is the state of a pod that waits to restart.
 type waiter struct {
 	turn  string    // the last version of the Lease
-	since time.Time // when that version was first read
+	since time.Time // the start of PreStop.Wait
+	known StopCheck // the last check that the node has answered
 }
 
 // tryToStop reports whether the pod may stop now and, if so, the risk that it takes. setErr is set
@@ -112,25 +113,36 @@ type waiter struct {
 func (p *PreStop) tryToStop(ctx context.Context, w *waiter, setErr error) (done bool, risk error) {
 	// The Lease is read first, so Take fails if any pod was allowed to stop during the check.
 	turn, turnErr := p.Turns.Current(ctx)
-	if turnErr == nil && turn.Metadata.ResourceVersion != w.turn {
-		*w = waiter{turn: turn.Metadata.ResourceVersion} // every pod gets Wait to return
+	check := p.Check(ctx)
+	if check.RunID != "" {
+		w.known = check
 	}
-	if w.since.IsZero() {
+	keepsShardAlive := w.known.Last && !p.ServiceDeleted(ctx)
+	newTurn := turnErr == nil && turn.Metadata.ResourceVersion != w.turn
+	if newTurn {
+		w.turn = turn.Metadata.ResourceVersion
+	}
+	if newTurn || keepsShardAlive || w.since.IsZero() { // every pod gets Wait to return, and to sync
 		w.since = time.Now()
 	}
-	check := p.Check(ctx)
-	risk = errors.Join(setErr, turnErr, check.Risk)
-	anotherIsStopping := turnErr == nil && slices.Contains(check.Running, turn.Spec.HolderIdentity)
-	keepsShardAlive := check.Last && !p.ServiceDeleted(ctx)
-	if keepsShardAlive || anotherIsStopping || risk != nil && time.Since(w.since) < p.Wait {
+	risk = errors.Join(setErr, check.Risk)
+	// A rollback to a chart without the Lease deletes it, and must not wait for it.
+	if !hasStatus(turnErr, http.StatusNotFound, http.StatusForbidden) {
+		risk = errors.Join(risk, turnErr)
+	}
+	var wait time.Duration
+	if risk != nil {
+		wait = p.Wait
+	}
+	anotherIsStopping := turnErr == nil && slices.Contains(w.known.Running, turn.Spec.HolderIdentity)
+	if keepsShardAlive || anotherIsStopping || time.Since(w.since) < wait {
 		return false, nil
 	}
 	if turnErr == nil {
-		turnErr = p.Turns.Take(ctx, turn, check.RunID)
-		if turnErr == nil || hasStatus(turnErr, http.StatusConflict) {
+		if turnErr = p.Turns.Take(ctx, turn, w.known.RunID); turnErr == nil || hasStatus(turnErr, http.StatusConflict) {
 			return turnErr == nil, risk
 		}
-		risk = errors.Join(risk, turnErr)
+		wait, risk = p.Wait, errors.Join(risk, turnErr)
 	}
-	return time.Since(w.since) >= p.Wait+time.Duration(p.Ordinal)*stagger, risk
+	return time.Since(w.since) >= wait+time.Duration(p.Ordinal)*stagger, risk
 }

@@ -27,7 +27,15 @@ type world struct {
 	lease       error
 	uninstalled bool
 	last        bool
+	silent      bool // the node does not answer the check
 	node        Node
+}
+
+func (w world) runID() string {
+	if w.silent {
+		return ""
+	}
+	return "self"
 }
 
 // stopTime returns when a pod stops, in virtual time, if the world changes after an hour.
@@ -47,8 +55,10 @@ func stopTime(t *testing.T, ordinal int, before, after world) (elapsed time.Dura
 			StatefulSet:    func(context.Context) (*StatefulSet, error) { return now().set, now().api },
 			Node:           func(context.Context) Node { return now().node },
 			ServiceDeleted: func(context.Context) bool { return now().uninstalled },
-			Check:          func(context.Context) StopCheck { return StopCheck{Risk: now().unsafe, Last: now().last} },
-			Turns:          &turns{err: before.lease},
+			Check: func(context.Context) StopCheck {
+				return StopCheck{RunID: now().runID(), Risk: now().unsafe, Last: now().last}
+			},
+			Turns: &turns{err: before.lease},
 		}).Run(ctx)
 		elapsed = time.Since(start)
 	})
@@ -61,23 +71,25 @@ func TestPreStop(t *testing.T) {
 		before, after world
 		minutes       int
 	}{
-		"restart":                 {before: world{set: kept}},
-		"unsafe restart":          {before: world{set: kept, unsafe: failure}, minutes: 5},
-		"no Lease":                {before: world{set: kept, lease: &statusError{code: http.StatusForbidden}}, minutes: 5},
-		"last pod of its shard":   {world{set: kept, unsafe: failure, last: true}, world{set: kept}, 60},
-		"uninstalled without API": {before: world{api: failure, lease: failure, last: true, uninstalled: true}, minutes: 5},
-		"API unavailable":         {before: world{api: failure}, minutes: 5},
-		"uninstalled":             {before: world{api: &statusError{code: http.StatusNotFound}, uninstalled: true, unsafe: failure}},
-		"all pods stopped":        {before: world{set: statefulSet(4, 0), unsafe: failure}},
-		"drained":                 {world{set: surplus}, world{set: surplus, node: Node{Unjoined: true}}, 60},
-		"removed but not erased":  {world{set: surplus}, world{set: surplus, node: Node{Forgotten: true}}, 60},
-		"uninstalled meanwhile":   {world{set: surplus}, world{api: &statusError{code: http.StatusForbidden}, uninstalled: true}, 60},
-		"token expires meanwhile": {world{set: surplus}, world{api: &statusError{code: http.StatusUnauthorized}}, 120},
-		"hangs meanwhile":         {world{set: surplus}, world{set: surplus, node: Node{Hung: true}}, 63},
-		"scale-in canceled":       {world{set: surplus}, world{set: kept}, 60},
-		"API fails meanwhile":     {world{set: surplus}, world{api: failure}, 120},
-		"other pod brought back":  {world{set: surplus}, world{set: statefulSet(3, 5)}, 120},
-		"kubectl scale":           {world{set: statefulSet(4, 2)}, world{set: statefulSet(4, 2)}, 120},
+		"restart":                  {before: world{set: kept}},
+		"unsafe restart":           {before: world{set: kept, unsafe: failure}, minutes: 5},
+		"no Lease":                 {before: world{set: kept, lease: &statusError{code: http.StatusForbidden}}},
+		"the replica syncs slowly": {world{set: kept, unsafe: failure, last: true}, world{set: kept, unsafe: failure}, 64},
+		"the last pod is slow":     {world{set: kept, unsafe: failure, last: true}, world{set: kept, unsafe: failure, silent: true}, 120},
+		"last pod of its shard":    {world{set: kept, unsafe: failure, last: true}, world{set: kept}, 60},
+		"uninstalled without API":  {before: world{api: failure, lease: failure, last: true, uninstalled: true}, minutes: 5},
+		"API unavailable":          {before: world{api: failure}, minutes: 5},
+		"uninstalled":              {before: world{api: &statusError{code: http.StatusNotFound}, uninstalled: true, unsafe: failure}},
+		"all pods stopped":         {before: world{set: statefulSet(4, 0), unsafe: failure}},
+		"drained":                  {world{set: surplus}, world{set: surplus, node: Node{Unjoined: true}}, 60},
+		"removed but not erased":   {world{set: surplus}, world{set: surplus, node: Node{Forgotten: true}}, 60},
+		"uninstalled meanwhile":    {world{set: surplus}, world{api: &statusError{code: http.StatusForbidden}, uninstalled: true}, 60},
+		"token expires meanwhile":  {world{set: surplus}, world{api: &statusError{code: http.StatusUnauthorized}}, 120},
+		"hangs meanwhile":          {world{set: surplus}, world{set: surplus, node: Node{Hung: true}}, 63},
+		"scale-in canceled":        {world{set: surplus}, world{set: kept}, 60},
+		"API fails meanwhile":      {world{set: surplus}, world{api: failure}, 120},
+		"other pod brought back":   {world{set: surplus}, world{set: statefulSet(3, 5)}, 120},
+		"kubectl scale":            {world{set: statefulSet(4, 2)}, world{set: statefulSet(4, 2)}, 120},
 	} {
 		if got := stopTime(t, 3, c.before, c.after); int(got.Minutes()) != c.minutes {
 			t.Errorf("%s: the pod stops after %v, want %d minutes", name, got, c.minutes)
