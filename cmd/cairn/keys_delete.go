@@ -121,9 +121,6 @@ func (c *keysDeleteCmd) execute(ctx context.Context, out *output, client *keytoo
 	set, end := keyScanBar(out.stderr)
 	deleted, err := client.Delete(ctx, keytool.Selection{DB: c.DB, Match: c.Match, Rate: c.ScanRate, DeleteRate: c.Rate, Progress: set})
 	end()
-	for _, warning := range deleted.Warnings {
-		fmt.Fprintf(out.stderr, "Warning: %s\n", warning)
-	}
 	fmt.Fprintf(c.text(out), "Deleted %s (%s).\n", keytool.Keys(deleted.Keys), human.Bytes(deleted.Bytes))
 	switch {
 	case err != nil && ctx.Err() != nil:

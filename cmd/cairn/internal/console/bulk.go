@@ -78,9 +78,6 @@ func (c *Console) planDelete(ctx context.Context, s *session, want jobRequest) (
 			DB: want.DB, Match: pattern, Rate: keytool.DefaultRate, DeleteRate: keytool.DefaultDeleteRate, Progress: j.progress,
 		})
 		j.logf("Deleted %s, %s.", human.Count(int(deleted.Keys), "key", "keys"), human.Bytes(deleted.Bytes))
-		for _, warning := range deleted.Warnings {
-			j.log(warning)
-		}
 		if err != nil {
 			return err
 		}

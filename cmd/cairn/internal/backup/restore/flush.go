@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/cairndb/cairn/cluster/slotmap"
-	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/load"
+	"github.com/cairndb/cairn/cmd/cairn/internal/remote"
 	"github.com/cairndb/cairn/engine/wake"
 	"github.com/cairndb/cairn/replication/backup/repo"
 	"github.com/cairndb/cairn/server/wire"
@@ -113,7 +113,7 @@ func (t liveTarget) flush(ctx context.Context, f shardFlush) error {
 	if err != nil {
 		return err
 	}
-	return load.AwaitDurable(conn) // the backup may have no key for this shard
+	return remote.AwaitDurable(conn) // the backup may have no key for this shard
 }
 
 // awaitClocks waits until this machine's clock is past the times of all acknowledged writes.

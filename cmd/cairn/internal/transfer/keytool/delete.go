@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"sync"
 	"time"
 
@@ -23,8 +22,6 @@ const (
 	unlinkKeys = 256
 	// maxPasses limits how often slots are repeated in a cluster that keeps changing.
 	maxPasses = 10
-	// replicaWaitMillis is how long Delete waits for the replicas of a primary.
-	replicaWaitMillis = "10000"
 	// replyGrace is how long a deletion that has been stopped waits for outstanding replies.
 	replyGrace = 5 * time.Second
 )
@@ -35,8 +32,7 @@ type Deleted struct {
 	Keys  int64 `json:"keys"`
 	Bytes int64 `json:"bytes"`
 	// Denied is the number of matching keys that remain because the user may not delete them.
-	Denied   int64    `json:"denied"`
-	Warnings []string `json:"warnings,omitempty"`
+	Denied int64 `json:"denied"`
 }
 
 // deletion is the state of Delete.
@@ -83,12 +79,12 @@ func (c *Client) Delete(ctx context.Context, s Selection) (Deleted, error) {
 		if err != nil {
 			return d.result, err
 		}
-		d.awaitReplicas(ctx)
+		unconfirmed := d.awaitDurable(ctx) // a node that has failed causes another pass
 		if n, err = c.keyspaceStats(ctx, s.DB); err != nil {
 			return d.result, err
 		}
 		if slots = d.takeUnverified(n.histories); !slices.Contains(slots[:], true) {
-			return d.result, nil
+			return d.result, unconfirmed
 		}
 	}
 	return d.result, fmt.Errorf("cannot verify the deletion: primaries or slots changed during each of %d passes", maxPasses)
@@ -229,24 +225,13 @@ func (d *deletion) count(group []Key, n int64) {
 	d.result.Bytes += bytes * n / int64(len(group))
 }
 
-// awaitReplicas waits until the connected replicas have the deletes, so that a later failover does
-// not undo them. A replica that lags is only a warning, as it is for any other write.
-func (d *deletion) awaitReplicas(ctx context.Context) {
-	d.result.Warnings = nil
+// awaitDurable waits until the in-sync replicas have the deletes, so that a later failover does not
+// undo them.
+func (d *deletion) awaitDurable(ctx context.Context) error {
 	for _, s := range d.client.shards() {
-		err := d.client.use(ctx, s.Primary, d.db, func(cn *remote.Conn) error {
-			v, err := cn.Must("CAIRN.KEYS", "SLOTS")
-			replicas := v.Field("replicas").Int()
-			if err != nil || replicas == 0 {
-				return err
-			}
-			if v, err = cn.Must("WAIT", strconv.FormatInt(replicas, 10), replicaWaitMillis); err == nil && v.Int() < replicas {
-				err = fmt.Errorf("%d of %d replicas acknowledged in time", v.Int(), replicas)
-			}
-			return err
-		})
-		if err != nil {
-			d.result.Warnings = append(d.result.Warnings, fmt.Sprintf("replicas may not have all deletes yet: %v", err))
+		if err := d.client.use(ctx, s.Primary, d.db, func(cn *remote.Conn) error { return remote.AwaitDurable(cn.Conn) }); err != nil {
+			return fmt.Errorf("a failover could undo the deletes: %w; run the command again", err)
 		}
 	}
+	return nil
 }

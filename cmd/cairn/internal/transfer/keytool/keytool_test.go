@@ -138,6 +138,17 @@ func TestStandalone(t *testing.T) {
 
 // TestSampleOfSkewedData uses data in which a uniform sample would miss the giant keys, and
 // misjudge the slot with a hash tag.
+func TestUnconfirmedDeletionFails(t *testing.T) {
+	sim.Run(t, func(t *testing.T, s *sim.Sim) {
+		n := startStandalone(t, s)
+		n.fill("key:%d", 10, 1)
+		_, err := n.open("~* +@all -cairn.waitsync").Delete(t.Context(), Selection{Match: "key:*"})
+		if err == nil || !strings.Contains(err.Error(), "could undo the deletes") {
+			t.Errorf("got %v, want an error about the unconfirmed deletes", err)
+		}
+	})
+}
+
 func TestSampleOfSkewedData(t *testing.T) {
 	sim.Run(t, func(t *testing.T, s *sim.Sim) {
 		n := startStandalone(t, s)

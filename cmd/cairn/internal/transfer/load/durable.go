@@ -7,18 +7,16 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/cairndb/cairn/cmd/cairn/internal/remote"
 	"github.com/cairndb/cairn/server/resp"
 	"github.com/cairndb/cairn/server/wire"
 )
 
-// A reply does not prove that a write survives a failover, so a load ends with waitSyncCommand on
-// each primary that it has written to. During the load, the same command with PACE makes it wait
-// for in-sync replicas that fall behind, which would otherwise leave the set. The command covers
-// the writes of all connections. Redis and Valkey lack it.
+// A reply does not prove that a write survives a failover, so a load ends with remote.AwaitDurable
+// on each primary that it has written to. During the load, the same command with PACE makes it wait
+// for in-sync replicas that fall behind, which would otherwise leave the set.
 
-const waitSyncCommand = "CAIRN.WAITSYNC"
-
-var paceRequest = []string{waitSyncCommand, "PACE"}
+var paceRequest = []string{remote.WaitSyncCommand, "PACE"}
 
 // pacer decides when a connection sends paceRequest.
 type pacer struct{ bytes int }
@@ -56,17 +54,8 @@ func (n *lane) pace(b *batch) {
 		}})
 }
 
-// AwaitDurable waits until a primary and its in-sync replicas have synced all writes so far.
-func AwaitDurable(conn *wire.Conn) error {
-	conn.Timeout = 2 * replyTimeout // the node's own timeout names the cause
-	if _, err := conn.Must(waitSyncCommand); err != nil && !wire.IsReply(err, "ERR unknown command") {
-		return fmt.Errorf("failed to confirm that the data is on disk: %w", err)
-	}
-	return nil
-}
-
-// awaitDurable calls AwaitDurable for the nodes that have the answered commands. It may be called
-// from any goroutine.
+// awaitDurable calls remote.AwaitDurable for the nodes that have the answered commands. It may be
+// called from any goroutine.
 func (l *Loader) awaitDurable(ctx context.Context) error {
 	_, now, err := l.locate(ctx)
 	if err != nil {
@@ -76,7 +65,7 @@ func (l *Loader) awaitDurable(ctx context.Context) error {
 	for _, shard := range now.Shards {
 		if l.hasWrittenTo(shard) {
 			group.Go(func() error {
-				if err := withConn(ctx, l.endpoint, shard.Primary, AwaitDurable); err != nil {
+				if err := withConn(ctx, l.endpoint, shard.Primary, remote.AwaitDurable); err != nil {
 					return fmt.Errorf("node %s: %w", shard.Primary, err)
 				}
 				return nil
@@ -87,7 +76,7 @@ func (l *Loader) awaitDurable(ctx context.Context) error {
 		// A node without slots is importing its first one, or else its data has moved to an owner.
 		if addr := addr.(string); !slices.Contains(primaries(&now), addr) {
 			group.Go(func() error {
-				_ = withConn(ctx, l.endpoint, addr, AwaitDurable)
+				_ = withConn(ctx, l.endpoint, addr, remote.AwaitDurable)
 				return nil
 			})
 		}

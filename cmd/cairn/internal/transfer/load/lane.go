@@ -96,7 +96,7 @@ type lane struct {
 type laneConn struct {
 	*remote.Conn
 	loads   bool // the node supports loadValue
-	paces   bool // it is a cluster node that supports waitSyncCommand
+	paces   bool // it is a cluster node that supports remote.WaitSyncCommand
 	selects int  // the number of pipelined SELECT commands
 
 	dialect   *Dialect   // the value of Loader.dialect that is in effect
@@ -526,7 +526,7 @@ func (n *lane) dial(addr string) (*laneConn, error) {
 	loads, err := supports(c.Conn, loadValue)
 	paces := false
 	if err == nil && loads && n.l.topology.Cluster {
-		paces, err = supports(c.Conn, waitSyncCommand)
+		paces, err = supports(c.Conn, remote.WaitSyncCommand)
 	}
 	if err == nil && n.l.imports != nil {
 		err = n.l.imports.join(c.Conn, addr)
