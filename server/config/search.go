@@ -15,7 +15,7 @@ var searchDirectives = []*Directive{
 	choice("search-on-timeout", "fail", "fail return", Hot).checked(checkOnTimeout).orElse("fail").
 		doc(topicSearch, "The behavior of a query that times out. Only `fail` is supported"),
 	boolean("search-partial-results", "no", Hot|CairnOnly).
-		doc(topicSearch, "Answer queries without the shards that are down and the keys that cannot be indexed, instead of failing"),
+		doc(topicSearch, "Let queries omit shards that are down and keys that cannot be indexed"),
 	number("search-default-dialect", "1", 1, 4, Hot).
 		doc(topicSearch, "The default `DIALECT` of a query"),
 	number("search-max-search-results", "1000000", -1, maxLong, Hot).
@@ -25,7 +25,7 @@ var searchDirectives = []*Directive{
 	number("search-max-prefix-expansions", "200", 1, maxLong, Hot).
 		doc(topicSearch, "The number of words that a prefix, wildcard or fuzzy term scores separately"),
 	number("search-min-prefix", "1", 1, maxLong, Hot).
-		doc(topicSearch, "The minimum number of bytes in a prefix, suffix or infix term. A shorter one is an error"),
+		doc(topicSearch, "A prefix, suffix or infix term with fewer bytes is an error"),
 }
 
 var (
