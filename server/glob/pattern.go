@@ -22,6 +22,7 @@ const (
 	exact kind = iota
 	prefix
 	general
+	everything
 )
 
 // Compile compiles a pattern.
@@ -35,6 +36,16 @@ func Compile(pattern string) Pattern {
 	}
 	p.begin = Prefix64([]byte(p.head))
 	p.mask = ^uint64(0) >> (64 - 8*min(len(p.head), 8))
+	return p
+}
+
+// CompileKeys is like Compile, for a pattern that selects keys. As in KEYS, "*" then includes the
+// key with the empty name.
+func CompileKeys(pattern string) Pattern {
+	p := Compile(pattern)
+	if MatchAll(p.text) {
+		p.kind = everything
+	}
 	return p
 }
 
@@ -62,6 +73,8 @@ func (p *Pattern) Match(name []byte) bool {
 		return len(name) == len(p.head)
 	case prefix:
 		return len(name) > 0
+	case everything:
+		return true
 	}
 	return Match(p.text, name, false)
 }

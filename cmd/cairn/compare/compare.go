@@ -115,7 +115,7 @@ func newComparison(source, target Server, opts Options) *comparison {
 		reported: map[uint64]struct{}{},
 	}
 	for _, pattern := range opts.Match {
-		c.patterns = append(c.patterns, glob.Compile(pattern))
+		c.patterns = append(c.patterns, glob.CompileKeys(pattern))
 	}
 	return c
 }

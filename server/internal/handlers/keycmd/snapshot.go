@@ -25,8 +25,8 @@ import (
 // commas, the types whose values are wanted, or is empty for all. rate limits the keys examined per
 // second, unless it is 0.
 //
-// The command takes over the connection, and replies once it has a checkpoint. The client then sends
-// MARK to all shards, until it knows that their marks are one instant, and finally READ:
+// The command takes over the connection, and replies once it has a checkpoint. The client then
+// sends MARK to all shards, until it knows that their marks are one instant, and finally READ:
 //
 //	SNAPSHOT …   → 1 if the user may not read some databases, otherwise 0
 //	MARK         → log offset, node ID, [owned slot range ...], [[slot, target ID, endpoint] ...]
@@ -63,7 +63,7 @@ type exportedDB struct {
 }
 
 func snapshot(c *command.Ctx) {
-	x := &snapshotExport{n: c.Node, secure: c.Secure, pattern: glob.Compile(string(c.Args[2]))}
+	x := &snapshotExport{n: c.Node, secure: c.Secure, pattern: glob.CompileKeys(string(c.Args[2]))}
 	x.types = strings.FieldsFunc(string(c.Args[4]), func(r rune) bool { return r == ',' })
 	var ok bool
 	if x.slot, ok = c.IntArgInRange(3, -1, keys.Slots-1, "ERR Invalid or out of range slot"); !ok {

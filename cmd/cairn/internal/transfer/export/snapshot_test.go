@@ -137,6 +137,16 @@ func TestLiveExportIsASnapshot(t *testing.T) {
 }
 
 // TestSnapshotOfLargeValues exports values that are sent in parts, while they change.
+func TestSnapshotHasTheEmptyKey(t *testing.T) {
+	testnode.Parallel(t)
+	n := testnode.StartCairn(t)
+	do(t, n, "SET", "", "value")
+	got, err := exportStrings(t, wire.Endpoint{Addr: n.Addr()}, Options{Match: "*"}, func() {})
+	if err != nil || got[""] != "value" {
+		t.Errorf("exported %q, %v", got, err)
+	}
+}
+
 func TestSnapshotOfLargeValues(t *testing.T) {
 	testnode.Parallel(t)
 	source, target := testnode.StartCairn(t, "--enable-debug-command", "yes"), testnode.StartCairn(t, "--enable-debug-command", "yes")

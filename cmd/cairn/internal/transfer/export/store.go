@@ -55,7 +55,7 @@ func (s *sink) shards(ctx context.Context, shards []Shard) error {
 
 func (s *sink) database(ctx context.Context, shard Shard, db int) (err error) {
 	const batch = 1000
-	pattern := glob.Compile(s.Match)
+	pattern := glob.CompileKeys(s.Match)
 	emit := func(r *record.Record) error {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
