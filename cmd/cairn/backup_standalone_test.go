@@ -59,7 +59,8 @@ func TestBackupOfOneNode(t *testing.T) {
 	if err := testnode.WaitClusterOK(nodes, 30*time.Second); err != nil {
 		t.Fatal(err)
 	}
-	cairn(t, 0, "cluster", "rebalance", nodes[0].Addr(), "--yes")
+	cairn(t, 1, "cluster", "rebalance", nodes[0].Addr(), "--yes") // the new shard makes no backups
+	cairn(t, 0, "cluster", "rebalance", nodes[0].Addr(), "--yes", "--force")
 	together := write("together")
 	backedUp(nodes[0])
 	backedUp(nodes[1])

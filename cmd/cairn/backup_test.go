@@ -109,7 +109,7 @@ func TestBackupVerify(t *testing.T) {
 		t.Run(c.label, func(t *testing.T) {
 			testnode.Parallel(t)
 			dir, url := goldenBucket(t, "sealed")
-			if code, text, stderr := runCommand("backup", "verify", url, "--read"); code != exitOK || !strings.Contains(text, "is intact") {
+			if code, text, stderr := runCommand("backup", "verify", url, "--read", "--partial"); code != exitOK || !strings.Contains(text, "is intact") {
 				t.Fatalf("%d: %s%s", code, text, stderr)
 			}
 			found, err := filepath.Glob(filepath.Join(dir, c.objects))
@@ -228,7 +228,7 @@ func TestBackupOnS3(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, args := range [][]string{
-		{"list", url}, {"list", url, "--json"}, {"verify", url, "--read"}, {"keep", url, "before-flush"}, {"keep", url, "before-flush", "--release"}, {"prune", url},
+		{"list", url}, {"list", url, "--json"}, {"verify", url, "--read", "--partial"}, {"keep", url, "before-flush"}, {"keep", url, "before-flush", "--release"}, {"prune", url},
 	} {
 		code, text, stderr := runCommand(append([]string{"backup"}, args...)...)
 		if code != exitOK || text == "" || strings.Contains(text+stderr, buckettest.Secret) {

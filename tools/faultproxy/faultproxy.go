@@ -141,7 +141,8 @@ func (p *Proxy) relay(client, server *wire.Conn) {
 	}
 }
 
-// splice relays the bytes of a connection that a command has taken over, until either side closes it.
+// splice relays the bytes of a connection that a command has taken over, until either side closes
+// it.
 func splice(client, server *wire.Conn) {
 	_ = server.SetDeadline(time.Time{})
 	var requests sync.WaitGroup

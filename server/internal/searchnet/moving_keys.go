@@ -13,8 +13,8 @@ import (
 )
 
 // While a slot moves key by key, the source answers first, and lists the slot's keys in its
-// snapshot. The target answers second, and excludes those keys. A key is copied before it is deleted
-// on the source, so it is in one of the two snapshots, and counts once.
+// snapshot. The target answers second, and excludes those keys. A key is copied before it is
+// deleted on the source, so it is in one of the two snapshots, and counts once.
 //
 // Keys move in the other direction only after the target has closed the slot. A target that still
 // has such keys does not answer. If it has none, the source is asked again, once.

@@ -150,7 +150,8 @@ func (a *arrivals) predecessors(w *waiter, process string) (all []predecessor, o
 	return all, w.ordered
 }
 
-// executeInTurn is like execute, but queues a blocking pop. s.keys must hold the indexes of its keys.
+// executeInTurn is like execute, but queues a blocking pop. s.keys must hold the indexes of its
+// keys.
 func (s *session) executeInTurn(o *op) error {
 	if o.timeout != nil && o.effect&once != 0 {
 		o.waiter = s.arrivals.add(s.database(), o.args, s.keys)

@@ -70,8 +70,8 @@ func (l *link) greetEmbedded() (open bool, rejection string, err error) {
 	return true, text, err
 }
 
-// strictIfEmbedded makes a repeatable script command fail unless all shards answer it. Another proxy
-// loads the script into a missing shard later, but an embedded one has ended by then.
+// strictIfEmbedded makes a repeatable script command fail unless all shards answer it. Another
+// proxy loads the script into a missing shard later, but an embedded one has ended by then.
 func strictIfEmbedded(run func(*session, *route, [][]byte) error) func(*session, *route, [][]byte) error {
 	return func(s *session, r *route, args [][]byte) error {
 		if s.o.embedded {

@@ -26,7 +26,8 @@ func (c *cluster) openSlots(ctx context.Context, v *view) ([]int, error) {
 	return slices.Sorted(maps.Keys(reporters)), err
 }
 
-// readOpenSlots maps each open slot to the primaries that report it. Nodes of 1.0.0-rc.1 report none.
+// readOpenSlots maps each open slot to the primaries that report it. Nodes of 1.0.0-rc.1 report
+// none.
 func (c *cluster) readOpenSlots(ctx context.Context, v *view) (map[int][]string, error) {
 	if !v.Cluster {
 		return nil, nil

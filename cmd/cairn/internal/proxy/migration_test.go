@@ -12,7 +12,8 @@ import (
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
-// openSlot starts to migrate the slot of a key, key by key. It returns the slot and the target's ID.
+// openSlot starts to migrate the slot of a key, key by key. It returns the slot and the target's
+// ID.
 func openSlot(t *testing.T, key string, source, target testClient) (slot, targetID string) {
 	t.Helper()
 	slot, targetID = fmt.Sprint(slotOfKey(key)), target.do("CLUSTER MYID")

@@ -202,7 +202,8 @@ func restore(c *command.Ctx) {
 	c.ReplyOK(restoreValue(c, k, command.KeyState{Found: found, Type: rec.Type}, &value, expireAt))
 }
 
-// restoreValue replaces the value of k, or deletes k if the value has expired, and emits the events.
+// restoreValue replaces the value of k, or deletes k if the value has expired, and emits the
+// events.
 func restoreValue(c *command.Ctx, k engine.Key, old command.KeyState, value *rdb.Value, expireAt int64) error {
 	if expireAt != 0 && expireAt <= c.Txn.ExpiryNow() {
 		deleted, err := c.Txn.Delete(k)

@@ -24,8 +24,8 @@ import (
 // started; the snapshots and logs are uploaded; and finally the cut is stored under its name.
 
 const (
-	// cutPause is the longest that a cut pauses a shard's writes, and cutTries is the minimum number
-	// of attempts.
+	// cutPause is the longest that a cut pauses a shard's writes, and cutTries is the minimum
+	// number of attempts.
 	cutPause = 250 * time.Millisecond
 	cutTries = 12
 	// cutTimeout is how long a cut is retried.

@@ -27,8 +27,9 @@ func (a *Client) SafeToStop(ctx context.Context, addr string) error {
 	return a.CheckStop(ctx, addr, 0).Risk
 }
 
-// CheckStop makes the checks of [Client.SafeToStop]. Clients can keep the old address of a restarted
-// node for dnsCache, so a primary is also at risk while one of its replicas is younger than that.
+// CheckStop makes the checks of [Client.SafeToStop]. Clients can keep the old address of a
+// restarted node for dnsCache, so a primary is also at risk while one of its replicas is younger
+// than that.
 func (a *Client) CheckStop(ctx context.Context, addr string, dnsCache time.Duration) StopCheck {
 	client := *a
 	client.AllowStandalone = true

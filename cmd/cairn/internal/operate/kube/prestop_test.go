@@ -124,8 +124,9 @@ func (l *turns) Take(_ context.Context, previous *Turn, runID string) error {
 	return nil
 }
 
-// drainShard deletes all pods of a shard at once. Each takes exit to stop, and returns after absence.
-// It returns how many pods have stopped within a day, and the most that were down together.
+// drainShard deletes all pods of a shard at once. Each takes exit to stop, and returns after
+// absence. It returns how many pods have stopped within a day, and the most that were down
+// together.
 func drainShard(t *testing.T, pods int, leaseErr error, exit, absence time.Duration) (stopped, mostDown int) {
 	bubble.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 24*time.Hour)

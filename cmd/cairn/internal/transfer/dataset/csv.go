@@ -145,8 +145,9 @@ func (t *csvReader) setFields(r *Record, cells []string) {
 	}
 }
 
-// checkWidth fails if a row does not match the header. Some programs omit the last cells if they are
-// empty, but a lost separator or a stray line break leaves a short row too, with shifted values.
+// checkWidth fails if a row does not match the header. Some programs omit the last cells if they
+// are empty, but a lost separator or a stray line break leaves a short row too, with shifted
+// values.
 func (t *csvReader) checkWidth(r *Record, cells []string) error {
 	switch n := len(cells); {
 	case t.plain && n != len(t.names):

@@ -34,8 +34,8 @@ const KeyColumn = "_key"
 
 var (
 	plainName = regexp.MustCompile(`^[\pL_][\pL\pN_]*$`)
-	// signedNumber matches cells such as -5, -1.5e-7, -12,5, -3%, -122.4,-37.8, -inf and a sign alone.
-	// A spreadsheet computes nothing for them.
+	// signedNumber matches cells such as -5, -1.5e-7, -12,5, -3%, -122.4,-37.8, -inf and a sign
+	// alone. A spreadsheet computes nothing for them.
 	signedNumber = regexp.MustCompile(`^( *[-+]([\d.]+(,-?[\d.]+)*([eE][-+]?\d+)?%?)? *|-[iI]nf(inity)?)$`)
 )
 
@@ -57,14 +57,14 @@ func IsMarked(names []string, quoted []bool) bool {
 	return plain > 1 && plainName.MatchString(names[bare])
 }
 
-// NeedsQuotes reports whether a reader might take a part of a cell for a separator, a quote, padding
-// or the start of a comment, or the cell for null.
+// NeedsQuotes reports whether a reader might take a part of a cell for a separator, a quote,
+// padding or the start of a comment, or the cell for null.
 func NeedsQuotes(text string) bool {
 	return text == "" || strings.ContainsAny(text, "\"',;|#\t\r\n") || strings.TrimSpace(text) != text
 }
 
-// NeedsGuard reports whether a cell needs a leading apostrophe: because a spreadsheet would evaluate
-// it, or because it looks like a cell that has such an apostrophe.
+// NeedsGuard reports whether a cell needs a leading apostrophe: because a spreadsheet would
+// evaluate it, or because it looks like a cell that has such an apostrophe.
 func NeedsGuard(text string) bool {
 	text = strings.TrimLeft(text, "'")
 	return textfile.StartsFormula(text) && !signedNumber.MatchString(text)
@@ -77,8 +77,8 @@ func unguard(text string) string {
 	return text
 }
 
-// EscapeBinary returns bytes in the notation that DuckDB casts to a BLOB. The result needs no guard,
-// and quotes only if it is empty.
+// EscapeBinary returns bytes in the notation that DuckDB casts to a BLOB. The result needs no
+// guard, and quotes only if it is empty.
 func EscapeBinary(s string) string {
 	out := make([]byte, 0, len(s))
 	for i := range len(s) {

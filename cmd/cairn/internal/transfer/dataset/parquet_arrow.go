@@ -25,8 +25,8 @@ const (
 	arrowDuration = 18
 )
 
-// arrowTypes returns a name for each leaf of each column: that of pandas for a duration or a period,
-// and otherwise "".
+// arrowTypes returns a name for each leaf of each column: that of pandas for a duration or a
+// period, and otherwise "".
 func arrowTypes(encoded string) map[string][]string {
 	types := map[string][]string{}
 	if encoded == "" {

@@ -6,7 +6,8 @@ import (
 	"strings"
 )
 
-// detailLabel matches the first cell of a row that describes a report, such as "Exported,2030-01-31".
+// detailLabel matches the first cell of a row that describes a report, such as
+// "Exported,2030-01-31".
 var detailLabel = regexp.MustCompile(`(?i)[:=]$|\b(export(ed)?|generated|created|printed|updated|date|time|report|title|author|by|` +
 	`user|source|period|from|to|account|currency|version|filters?|notes?)\b`)
 

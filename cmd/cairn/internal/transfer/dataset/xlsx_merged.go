@@ -15,8 +15,8 @@ import (
 // maxMerged is the maximum number of merged ranges in a sheet.
 const maxMerged = 1 << 20
 
-// mergedRange is a rectangle whose value is stored only in its first cell. Its bounds are inclusive,
-// and count from 1.
+// mergedRange is a rectangle whose value is stored only in its first cell. Its bounds are
+// inclusive, and count from 1.
 type mergedRange struct {
 	top, left, bottom, right int
 	value                    Field
@@ -56,8 +56,8 @@ func (w *workbook) mergedCells(s sheet, header int) (*mergedCells, error) {
 	return m, err
 }
 
-// mentionsMerged reports whether a sheet may have merged cells, in a fraction of the time that parsing
-// it takes. After an error, it leaves that to the parser.
+// mentionsMerged reports whether a sheet may have merged cells, in a fraction of the time that
+// parsing it takes. After an error, it leaves that to the parser.
 func mentionsMerged(text *bufio.Reader) bool {
 	const name = "mergeCell"
 	for {

@@ -28,7 +28,8 @@ import (
 const (
 	cutTries = 12
 	cutPause = 250 * time.Millisecond
-	// snapshotTimeout bounds the wait for a reply, which can follow a flush of the node's memtables.
+	// snapshotTimeout bounds the wait for a reply, which can follow a flush of the node's
+	// memtables.
 	snapshotTimeout = 5 * time.Minute
 )
 

@@ -28,7 +28,8 @@ type Options struct {
 	Format    record.Format // JSON Lines if empty
 	// Table, if set, selects a table. Format must then be CSV or Parquet.
 	Table *table.Options
-	// Losses accepts omitted keys with loss.Partial. With loss.NoSnapshot, a live export only scans.
+	// Losses accepts omitted keys with loss.Partial. With loss.NoSnapshot, a live export only
+	// scans.
 	Losses *loss.Policy
 	// TempDir holds temporary files. It is empty for the system's directory.
 	TempDir string

@@ -133,7 +133,7 @@ func TestExportAndLoad(t *testing.T) {
 
 	loadAndCompare := func(t *testing.T, text string) {
 		t.Helper()
-		mustCairn(t, "FLUSHALL\nSET k:list old\nHSET k:hash old 1\nSET k:stream old EX 100\n", "load", targets[0].Addr())
+		mustCairn(t, "FLUSHALL\nSET k:list old\nHSET k:hash old 1\nSET k:stream old EX 100\n", "load", targets[0].Addr(), "--replace")
 		if out := mustCairn(t, text, "load", "redis://"+targets[1].Addr()); !strings.HasPrefix(out, "20 keys loaded") {
 			t.Errorf("load printed %q", out)
 		}
@@ -309,7 +309,7 @@ func TestLargeSeries(t *testing.T) {
 	if stats := ask(t, c, 0, "INFO commandstats :"); strings.Contains(stats, "cmdstat_dump") || !strings.Contains(out.String(), `"part":2`) {
 		t.Fatalf("the series was not exported in pages and parts: %s", stats)
 	}
-	mustCairn(t, "FLUSHALL", "load", node.Addr())
+	mustCairn(t, "FLUSHALL", "load", node.Addr(), "--replace")
 	mustCairn(t, out.String(), "load", node.Addr())
 	if got := state(); got != want {
 		t.Errorf("got %d bytes of replies that differ from the %d before the export", len(got), len(want))

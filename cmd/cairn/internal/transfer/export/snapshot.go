@@ -21,7 +21,8 @@ import (
 	"github.com/cairndb/cairn/server/wire"
 )
 
-// snapshot exports the keys of one instant. If it returns a noSnapshotError, it has emitted nothing.
+// snapshot exports the keys of one instant. If it returns a noSnapshotError, it has emitted
+// nothing.
 func (s *sink) snapshot(ctx context.Context, e wire.Endpoint) error {
 	ctx, cancel := context.WithCancel(ctx) // closes the connections
 	defer cancel()

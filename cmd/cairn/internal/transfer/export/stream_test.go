@@ -43,7 +43,7 @@ func TestStreamedValues(t *testing.T) {
 	}
 	check(t, w.Close())
 	want := state()
-	mustCairn(t, "FLUSHALL\n", "load", node.Addr())
+	mustCairn(t, "FLUSHALL\n", "load", node.Addr(), "--replace")
 	mustCairn(t, out.String(), "load", node.Addr())
 	if got := state(); got != want {
 		t.Errorf("got %.200s, want %.200s", got, want)

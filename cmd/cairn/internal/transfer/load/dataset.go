@@ -81,7 +81,8 @@ func (d *Dataset) Index() []string { return d.mapper.Index() }
 var errSampled = errors.New("enough records were examined")
 
 // Examine checks the input and determines the types of its columns, before anything is written. A
-// pipe must be saved for the second pass, so with Partial, it is read only as far as the types need.
+// pipe must be saved for the second pass, so with Partial, it is read only as far as the types
+// need.
 func (d *Dataset) Examine(show func(records int64)) error {
 	const sampleBytes = spoolMemory / 2
 	records, complete := int64(0), true

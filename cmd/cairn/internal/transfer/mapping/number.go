@@ -180,8 +180,8 @@ func (d *decimalMarks) observe(text string, r *dataset.Record) (number string, o
 	return withPoint, pointOK
 }
 
-// compareMarks marks values such as 1.234 as ambiguous if another column has decimal commas. A column
-// that the user converts needs evidence for the point too, because its text is not kept.
+// compareMarks marks values such as 1.234 as ambiguous if another column has decimal commas. A
+// column that the user converts needs evidence for the point too, because its text is not kept.
 func compareMarks(columns []*column) {
 	hasComma := slices.ContainsFunc(columns, func(c *column) bool { return c.mark == ',' || c.marks.comma.text != "" && c.isMost(c.numeric) })
 	hasPoint := slices.ContainsFunc(columns, func(c *column) bool { return c.mark == '.' || c.marks.point.text != "" })

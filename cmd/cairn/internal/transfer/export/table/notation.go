@@ -8,8 +8,8 @@ import (
 	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/dataset"
 )
 
-// spelling is the evidence for the dataset.Notation with which cairn load recovers the text of typed
-// values. A column whose text no notation recovers does not get that type.
+// spelling is the evidence for the dataset.Notation with which cairn load recovers the text of
+// typed values. A column whose text no notation recovers does not get that type.
 type spelling struct {
 	floats, fractions uint              // a bit for each style that a value has excluded
 	words             map[string]string // of NaN and the infinities

@@ -18,7 +18,8 @@ type scalarType struct {
 	node parquet.Node
 	// convert reports false unless the type represents the value exactly.
 	convert func(v value) (parquet.Value, bool)
-	// notation has the parts of the values' text that the type determines, and class selects the rest.
+	// notation has the parts of the values' text that the type determines, and class selects the
+	// rest.
 	notation dataset.Notation
 	class    class
 }
