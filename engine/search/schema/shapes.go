@@ -35,7 +35,7 @@ func (a *analyzer) addShape(wkt []byte) {
 	s, err := shape.Parse(a.field.System, string(wkt))
 	if err != nil {
 		if !errors.Is(a.doc.Failure, ErrShapeLimit) {
-			a.doc.Failure = fmt.Errorf("Error indexing geoshape: %w", err) //nolint:staticcheck // Redis's text
+			a.doc.Failure = fmt.Errorf("Error indexing geoshape: %w", err) // Redis's text
 		}
 		return
 	}

@@ -233,6 +233,7 @@ func (r *jsonReader) value() (Field, error) {
 	return Field{}, r.explain(line, cause)
 }
 
+// NonFiniteNames are the spellings of the numbers that JSON lacks.
 var NonFiniteNames = [][]byte{[]byte("NaN"), []byte("Infinity"), []byte("-Infinity")}
 
 // quoteNonFinite turns the numbers that Python and DuckDB write, but JSON lacks, into strings.
