@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/indexdef"
 	"github.com/cairndb/cairn/engine/rdb"
 	"github.com/cairndb/cairn/server/wire"
 )
@@ -60,7 +61,8 @@ type applier struct {
 	ownLibraries     []string
 	listedLibraries  bool // ownLibraries is set, for a file
 	librariesUnknown bool // the target denies their list
-	ownIndexes       bool
+	ownIndexes       []indexdef.Definition
+	sparedLibraries  bool // a flush in a file has spared ownLibraries, so later loads replace them
 }
 
 // nonDataCommands are the commands of a replication stream that change no data.
@@ -180,7 +182,7 @@ func (a *applier) broadcast(args []string) error {
 			return err
 		}
 	}
-	if a.shard != nil {
+	if a.shard != nil || a.sparedLibraries {
 		args = idempotentFunction(args)
 	}
 	switch err := a.l.callAll(0, args...); {
@@ -198,8 +200,10 @@ func (a *applier) broadcast(args []string) error {
 func (a *applier) flush(db int, args []string) error {
 	a.observe(args)
 	switch {
-	case a.shard != nil || a.l.Namespace != "" || a.ownIndexes:
+	case a.shard != nil || a.l.Namespace != "":
 		return a.l.wipe(a.shard, db)
+	case len(a.ownIndexes) > 0:
+		return a.l.flushExcept(db, a.ownIndexes)
 	case a.l.topology.Cluster:
 		return a.l.callAll(max(db, 0), args...)
 	}

@@ -105,8 +105,8 @@ func (s *Session) tolerateWrites() error {
 	return s.Loss.Check(loss.Partial, "the source is still receiving writes, and the target lacks those after the cutover")
 }
 
-// drain waits until the writes that the source has acknowledged are durable on the target.
-func (s *Session) drain(ctx context.Context) error {
+// drainStreams is the part of drain that waits.
+func (s *Session) drainStreams(ctx context.Context) error {
 	if err := s.awaitAgreement(ctx); err != nil {
 		return err
 	}
@@ -167,7 +167,7 @@ func (v *liveVerifier) conclude(ctx context.Context) error {
 		case err != nil:
 			return err
 		case holds && out.differing == 0:
-			return v.finish(ctx)
+			return v.finishLive(ctx)
 		case kind == lastPass && out.differing > 0:
 			return v.mismatch(out)
 		case kind == lastPass:
@@ -175,6 +175,26 @@ func (v *liveVerifier) conclude(ctx context.Context) error {
 		}
 		repairs++
 	}
+}
+
+// finishLive is finish for a source that may have changed since the comparison of all keys.
+func (v *liveVerifier) finishLive(ctx context.Context) error {
+	s := v.session
+	if s.source.Cluster {
+		if err := s.recopyLibraries(ctx); err != nil {
+			return err
+		}
+	}
+	var total int64
+	for _, f := range s.followers {
+		n, err := f.countSourceKeys(ctx)
+		if err != nil { // INFO may be denied; the earlier count is then the only one
+			return v.finish(ctx)
+		}
+		total += n
+	}
+	v.compared.Store(total)
+	return v.finish(ctx)
 }
 
 // awaitAgreement waits until the primaries of a source cluster agree on the topology, and checks

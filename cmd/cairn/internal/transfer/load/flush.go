@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/cli/loss"
+	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/indexdef"
 	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/server/command"
 	"github.com/cairndb/cairn/server/wire"
@@ -20,8 +21,8 @@ import (
 // after a flush start out absent, so those of the target that have the same names are replaced.
 //
 // Some commands cannot be emulated like that: a flush in a pipe, which is read only once, a FLUSHDB
-// after keys have moved between databases, and SWAPDB. They run as written if the target had no
-// keys in their databases.
+// after keys have moved between databases, a flush in a file with scripts, whose keys are unknown,
+// and SWAPDB. They run as written if the target had no keys in their databases.
 
 // flushScope is what a flush deletes: a database, a slot, or with neither everything.
 type flushScope struct{ db, slot int }
@@ -34,6 +35,7 @@ type flushPlan struct {
 	executed  map[int]string     // by database, the name of a command that runs as written
 	discarded map[int]bool       // the numbers of the flushes whose transactions are discarded
 	crossed   bool               // keys have moved between databases since the last FLUSHALL
+	scripted  bool               // the file runs scripts that can write
 }
 
 // logCursor follows the position in a sequence of records.
@@ -99,6 +101,7 @@ func planFlushes(records Records) (*flushPlan, error) {
 			swapped := swappedDatabases(name, args)
 			queued = append(queued, func(executed bool) { p.addCrossing(swapped, executed) })
 		}
+		p.scripted = p.scripted || name == "EVAL" || name == "EVALSHA" || name == "FCALL"
 		if !c.multi {
 			for _, effect := range queued {
 				effect(name != "DISCARD")
@@ -137,6 +140,14 @@ func (p *flushPlan) addCrossing(swapped []int, executed bool) {
 	}
 }
 
+// executeAll makes the omitted flushes run as written.
+func (p *flushPlan) executeAll() {
+	for scope := range p.last {
+		p.executed[scope.db] = "flush, which cannot be confined in a file with scripts,"
+	}
+	clear(p.last)
+}
+
 // lastFlush returns the number of the last omitted flush that covers a record's data, or 0.
 func (p *flushPlan) lastFlush(db int, name string, args []string) int {
 	if len(p.last) == 0 {
@@ -164,7 +175,7 @@ func (p *flushPlan) omits(number int, scopes []flushScope) bool {
 // that runs as written.
 func (p *flushPlan) apply(records Records, guard func(name string, db int) error, yield func([]string) error) error {
 	var c logCursor
-	inOmittedValue := false
+	inOmittedValue, defined := false, map[definitionID]bool{}
 	return records(func(args []string) error {
 		name, scopes := c.advance(args)
 		undone := scopes == nil && p.lastFlush(c.db, name, args) > c.flushes
@@ -186,8 +197,22 @@ func (p *flushPlan) apply(records Records, guard func(name string, db int) error
 				return err
 			}
 		}
+		// The omitted flush would have dropped the target's definition of the same name.
+		if form := replacingForms[name]; form != "" && len(args) > 1 && p.lastFlush(c.db, name, args) > 0 {
+			if id := (definitionID{c.db, name, args[1]}); !defined[id] {
+				defined[id], args = true, append([]string{form}, args[1:]...)
+			}
+		}
 		return yield(args)
 	})
+}
+
+// replacingForms has the forms of commands that replace a definition of the same name.
+var replacingForms = map[string]string{createIndex: indexdef.Create, "FT.ALIASADD": "FT.ALIASUPDATE"}
+
+type definitionID struct {
+	db            int
+	command, name string
 }
 
 // clearNames yields deletions for the keys that records write after an omitted flush, in the
@@ -205,15 +230,42 @@ func (p *flushPlan) clearNames(records Records, occupied func(db int) bool, yiel
 	}
 	_ = records(func(args []string) error { // the load reports an error in the file
 		name, _ := c.advance(args)
-		if last := p.lastFlush(c.db, name, args); last > 0 && last <= c.flushes && occupied(c.db) {
-			for _, i := range writtenKeys(name, args) {
-				send(c.db, "UNLINK", args[i])
+		unlink := func(db int, idx ...int) {
+			if last := p.lastFlush(db, name, args); last > 0 && last <= c.flushes && occupied(db) {
+				for _, i := range idx {
+					send(db, "UNLINK", args[i])
+				}
 			}
+		}
+		if db, key := destinationOf(name, args); key > 0 {
+			unlink(c.db, 1)
+			unlink(db, key)
+		} else {
+			unlink(c.db, writtenKeys(name, args)...)
 		}
 		return failed
 	})
 	send(0)
 	return failed
+}
+
+// destinationOf returns the database and the index of the key that MOVE or COPY … DB creates. key
+// is 0 for any other command.
+func destinationOf(name string, args []string) (db, key int) {
+	at := -1
+	if name == "MOVE" && len(args) > 2 {
+		at, key = 1, 1
+	} else if name == "COPY" {
+		at, key = indexOfOption(args, 3, "DB"), 2
+	}
+	if at < 0 {
+		return 0, 0
+	}
+	db, err := parseDatabase(args[at+1])
+	if err != nil {
+		return 0, 0
+	}
+	return db, key
 }
 
 // writtenKeys returns the indexes of the keys that a command can create or change.
@@ -249,6 +301,11 @@ func confine(records Records, reopen func() Records, left *LeftOut) Records {
 		if left.Loss.Accepts(loss.Replace) {
 			p = new(flushPlan)
 		}
+		if p.scripted && len(p.last) > 0 && !left.skipsScripts {
+			if p.executeAll(); left.hasIndexes != nil && left.hasIndexes() {
+				return left.Loss.Check(loss.Replace, "the input's flush cannot be confined in a file with scripts, and may drop the target's search indexes")
+			}
+		}
 		atStart := sync.OnceValue(left.Occupied)
 		occupied := func(db int) bool { return atStart()(db) }
 		guard := func(name string, db int) error {
@@ -281,6 +338,11 @@ func confine(records Records, reopen func() Records, left *LeftOut) Records {
 func (l *Loader) describeTarget() {
 	if l.Input != nil {
 		l.Input.Occupied, l.Input.interrupted = l.occupiedDatabases, func() error { return context.Cause(l.ctx) }
+		l.Input.skipsScripts = l.Namespace != ""
+		l.Input.hasIndexes = func() bool {
+			all, _ := l.listIndexes() // it may be denied
+			return len(all) > 0
+		}
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/cli/loss"
 	"github.com/cairndb/cairn/server/wire"
+	"github.com/cairndb/cairn/tools/poll"
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
@@ -152,4 +153,68 @@ func TestUnreplayableLogIsRefused(t *testing.T) {
 			t.Errorf("%s: %v", script, err)
 		}
 	}
+}
+
+func TestFlushWithScripts(t *testing.T) {
+	testnode.Parallel(t)
+	target := testnode.StartCairn(t)
+	const script = "EVAL redis.call('set','a',1) 0; FLUSHALL; SET b 1"
+	if err := loadLog(t, target, script, false, ""); err != nil {
+		t.Fatal(err)
+	}
+	expect(t, target, "KEYS *", `*[$"b"]`)
+	wantError(t, loadLog(t, target, "FLUSHDB; EVAL redis.call('incr','b') 0", false, ""), "--replace")
+	expect(t, target, "GET b", `$"1"`)
+	run(t, target, "DEL b", "FT.CREATE own SCHEMA t TEXT")
+	wantError(t, loadLog(t, target, script, false, ""), "--replace")
+	expect(t, target, "FT._LIST", `*[$"own"]`)
+}
+
+func TestFlushClearsDestinations(t *testing.T) {
+	testnode.Parallel(t)
+	target := testnode.StartCairn(t)
+	run(t, target, "SET copy own", "SELECT 1", "MSET k old copy old")
+	if err := loadLog(t, target, "FLUSHALL; SET k new; COPY k copy DB 1; MOVE k 1", false, ""); err != nil {
+		t.Fatal(err)
+	}
+	expect(t, target, "SELECT 1; MGET k copy", `*[$"new" $"new"]`)
+	expect(t, target, "MGET k copy", `*[$null $"own"]`)
+}
+
+func TestSeedFileLoadsTwice(t *testing.T) {
+	testnode.Parallel(t)
+	target := testnode.StartCairn(t)
+	path := filepath.Join(t.TempDir(), "seed.txt")
+	for _, field := range []string{"a", "a", "b"} {
+		seed := "FLUSHALL\nFUNCTION FLUSH\nFT.CREATE i SCHEMA " + field + " TEXT\nFT.ALIASADD alias i\nHSET h b word\n" +
+			"FUNCTION LOAD " + strconv.Quote(library) + "\n"
+		if err := os.WriteFile(path, []byte(seed), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		left := new(LeftOut)
+		records, err := OpenFile(path, left)
+		if err == nil {
+			err = loadInput(t, target, records, left)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	poll.Until(t, "the last definition applies", func() bool {
+		v, _ := target.Do("FT.SEARCH", "alias", "@b:word", "NOCONTENT")
+		return v.String() == `*[:1 $"h"]`
+	})
+}
+
+func TestLiveFlushDropsCopiedIndexes(t *testing.T) {
+	testnode.Parallel(t)
+	source, target := startRedis(t), testnode.StartCairn(t)
+	run(t, target, "FT.CREATE own SCHEMA t TEXT")
+	m := migration(t, source.Addr(), target)
+	m.Replace = false
+	s := m.live(t)
+	run(t, target, "FT.CREATE copied SCHEMA t TEXT") // this source has no search module
+	run(t, source, "SET k v", "FLUSHALL")
+	cutover(t, s)
+	expect(t, target, "FT._LIST", `*[$"own"]`)
 }

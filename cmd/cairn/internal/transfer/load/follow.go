@@ -27,8 +27,12 @@ type Session struct {
 	cancel context.CancelCauseFunc
 	wg     sync.WaitGroup
 
-	// lastWrite is when the latest command other than backgroundCommands was read.
+	// lastWrite is when the latest write of a client was read. Only drain adds deletions to it.
 	lastWrite atomic.Pointer[time.Time]
+	// lastDeletion and deletions describe the deletionCommands that have been read.
+	lastDeletion atomic.Pointer[time.Time]
+	deletions    atomic.Int64
+	deletionMark *deletionMark // of the previous drain, if it could read the source's counters
 	// writingSince is when the cutover first noticed that the source is still being written to.
 	writingSince time.Time
 

@@ -148,8 +148,8 @@ func (f *follower) deleteCopy(l *Loader) error {
 		return l.wipe(f.shard, allDatabases)
 	}
 	var err error
-	if f.session.indexes { // a flush would drop them
-		err = l.wipe(nil, allDatabases)
+	if len(f.session.indexes) > 0 {
+		err = l.flushExcept(allDatabases, f.session.indexes)
 	} else {
 		err = l.callAll(0, "FLUSHALL")
 	}
@@ -220,8 +220,8 @@ func readError(c *sourceCopy, err error) error {
 	return fmt.Errorf("%w: %w", errSource, err)
 }
 
-// backgroundCommands are the commands that a source sends even if no client writes to it.
-var backgroundCommands = []string{"SELECT", "MULTI", "EXEC", "DEL", "UNLINK", "HDEL", "SREM"}
+// framingCommands are the commands that accompany writes, including deletionCommands.
+var framingCommands = []string{"SELECT", "MULTI", "EXEC"}
 
 // recopy gives keys their current values on the source, between two commands of the stream.
 func (f *follower) recopy(stale []staleKey) error {
@@ -274,7 +274,10 @@ func (f *follower) stream(a *applier, c *sourceCopy, in *bufio.Reader) error {
 		}
 		if len(args) == 3 && strings.EqualFold(args[0], "REPLCONF") && strings.EqualFold(args[1], "GETACK") {
 			f.link.ackRequested.Store(true)
-		} else if !slices.Contains(backgroundCommands, args[0]) && !hasOption(nonDataCommands, args[0]) {
+		} else if slices.Contains(deletionCommands, args[0]) {
+			f.session.lastDeletion.Store(new(time.Now()))
+			f.session.deletions.Add(1)
+		} else if !slices.Contains(framingCommands, args[0]) && !hasOption(nonDataCommands, args[0]) {
 			f.session.lastWrite.Store(new(time.Now()))
 		}
 		if verifier != nil {

@@ -160,6 +160,33 @@ func (l *Loader) reinstateIndex(old *indexdef.Definition, call indexdef.Call) er
 	return nil
 }
 
+// listIndexes returns the names and databases of the target's indexes.
+func (l *Loader) listIndexes() (all []indexdef.Definition, err error) {
+	addr, _, err := l.locate(l.ctx)
+	if err != nil {
+		return nil, err
+	}
+	err = withConn(l.ctx, l.endpoint, addr, func(conn *wire.Conn) (err error) {
+		all, err = indexdef.List(conn)
+		return err
+	})
+	return all, err
+}
+
+// flushExcept deletes the keys and indexes of a database, or of all, other than the kept indexes.
+func (l *Loader) flushExcept(db int, kept []indexdef.Definition) error {
+	if err := l.wipe(nil, db); err != nil {
+		return err
+	}
+	all, err := l.listIndexes()
+	for _, d := range all {
+		if err == nil && (db == allDatabases || d.DB == db) && !slices.ContainsFunc(kept, d.SameName) {
+			err = l.changeIndex(d.DB, dropDefinition(d.Name), replyUnknownIndex)
+		}
+	}
+	return err
+}
+
 // IndexRecords returns the records that define indexes, and then select database 0. It skips those
 // that could not be read.
 func IndexRecords(all []indexdef.Definition) Records {

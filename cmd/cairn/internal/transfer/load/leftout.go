@@ -34,6 +34,9 @@ type LeftOut struct {
 	// Occupied, if set, reports in which databases the target has keys; allDatabases stands for
 	// any. It is called before the first record. Without it, flushes run as written.
 	Occupied func() func(db int) bool
+	// hasIndexes, if set, reports whether the target has search indexes.
+	hasIndexes   func() bool
+	skipsScripts bool // the load leaves out EVAL and FCALL
 	// interrupted, if set, returns an error once the load has been canceled.
 	interrupted func() error
 

@@ -39,8 +39,8 @@ type plan struct {
 	source wire.Topology
 	// libraries has the names of the target's own function libraries.
 	libraries []string
-	// indexes is set if the target has search indexes of its own.
-	indexes bool
+	// indexes has the names of the target's own search indexes.
+	indexes []indexdef.Definition
 	// replicated is set for Follow.
 	replicated bool
 	// relativeExpiry is set if the source reports TTLs instead of expiry times, as Redis does
@@ -90,7 +90,7 @@ func (m *Migration) prepare(ctx context.Context, t *target, replicated bool) (pl
 			if !m.Replace {
 				p.libraries = append(p.libraries, libraryNames(libraries)...)
 				indexes, _ := indexdef.List(conn) // it may be denied
-				p.indexes = p.indexes || len(indexes) > 0
+				p.indexes = append(p.indexes, indexes...)
 			}
 			return m.checkTargetNode(conn, addr, identities)
 		})

@@ -90,6 +90,21 @@ const maxReplicaChain = 8
 // asks the primary, which may have acknowledged writes that the replica has not received. If INFO
 // is denied, it calls fallback with a connection to the primary.
 func primaryPosition(ctx context.Context, source wire.Endpoint, addr string, fallback func(*wire.Conn) (position, error)) (p position, err error) {
+	err = withPrimary(ctx, source, addr, func(conn *wire.Conn, info map[string]string) (err error) {
+		if info == nil {
+			p, err = fallback(conn)
+			return err
+		}
+		p.id = info["master_replid"]
+		p.offset, err = strconv.ParseInt(info["master_repl_offset"], 10, 64)
+		return err
+	})
+	return p, err
+}
+
+// withPrimary calls fn with a connection to the node at addr, or to its primary if it is a replica.
+// info is that node's INFO replication, or nil if it is denied.
+func withPrimary(ctx context.Context, source wire.Endpoint, addr string, fn func(conn *wire.Conn, info map[string]string) error) error {
 	named := addr
 	for range maxReplicaChain {
 		primary := ""
@@ -101,13 +116,12 @@ func primaryPosition(ctx context.Context, source wire.Endpoint, addr string, fal
 				if hello, _ := conn.Do("HELLO", "2"); hello.Field("role").Text != "master" {
 					return fmt.Errorf("%s may be a replica, and finding its primary needs +info: %w", addr, err)
 				}
-				p, err = fallback(conn)
+				err = fn(conn, nil)
 			case err != nil:
 			case info["role"] == "slave":
 				primary = net.JoinHostPort(info["master_host"], info["master_port"])
 			default:
-				p.id = info["master_replid"]
-				p.offset, err = strconv.ParseInt(info["master_repl_offset"], 10, 64)
+				err = fn(conn, info)
 			}
 			return err
 		})
@@ -115,11 +129,11 @@ func primaryPosition(ctx context.Context, source wire.Endpoint, addr string, fal
 			err = fmt.Errorf("%s is a replica, and its primary's offset cannot be queried: %w", named, err)
 		}
 		if primary == "" {
-			return p, err
+			return err
 		}
 		addr = primary
 	}
-	return p, fmt.Errorf("%s is a replica, and its chain of replicas leads to no primary", named)
+	return fmt.Errorf("%s is a replica, and its chain of replicas leads to no primary", named)
 }
 
 // positionBySync gets the position from the reply to a request for a full sync, which is the only

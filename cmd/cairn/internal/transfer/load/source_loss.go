@@ -1,6 +1,7 @@
 package load
 
 import (
+	"context"
 	"errors"
 	"fmt"
 
@@ -21,8 +22,18 @@ func (f *follower) checkSourceLoss(l *Loader, c *sourceCopy, empty bool) error {
 	case empty:
 		return errSourceLostData
 	}
+	sourceKeys, err := f.countSourceKeys(l.ctx)
+	if wire.IsReply(err, "NOPERM") || wire.IsReply(err, "ERR unknown") {
+		return nil
+	} else if err != nil {
+		return fmt.Errorf("counting the source's keys: %w", err)
+	}
+	return f.checkCopySize(l, 2*sourceKeys)
+}
+
+func (f *follower) countSourceKeys(ctx context.Context) (int64, error) {
 	var sourceKeys int64
-	err := withConn(l.ctx, f.session.Source, f.link.state().addr, func(conn *wire.Conn) error {
+	err := withConn(ctx, f.session.Source, f.link.state().addr, func(conn *wire.Conn) error {
 		info, err := conn.Info("keyspace")
 		for _, counts := range info {
 			var n int64
@@ -31,12 +42,7 @@ func (f *follower) checkSourceLoss(l *Loader, c *sourceCopy, empty bool) error {
 		}
 		return err
 	})
-	if wire.IsReply(err, "NOPERM") || wire.IsReply(err, "ERR unknown") {
-		return nil
-	} else if err != nil {
-		return fmt.Errorf("counting the source's keys: %w", err)
-	}
-	return f.checkCopySize(l, 2*sourceKeys)
+	return sourceKeys, err
 }
 
 // checkCopySize returns errSourceLostData if the target has more than limit keys of this source. It

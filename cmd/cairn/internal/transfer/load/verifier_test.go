@@ -114,13 +114,13 @@ func TestUnreportedTargetChanges(t *testing.T) {
 	wantError(t, s.Cutover(), "does not match")
 }
 
-// keepWriting increments a counter until the test ends or stop is called.
-func keepWriting(t *testing.T, n *testnode.Node) (stop func()) {
+// keepWriting repeats a command until the test ends or stop is called.
+func keepWriting(t *testing.T, n *testnode.Node, command ...string) (stop func()) {
 	var stopped atomic.Bool
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		for tick := time.Tick(2 * time.Millisecond); !stopped.Load(); <-tick {
-			_, _ = n.Do("INCR", "counter")
+			_, _ = n.Do(command...)
 		}
 	})
 	stop = func() {
@@ -134,7 +134,7 @@ func keepWriting(t *testing.T, n *testnode.Node) (stop func()) {
 func TestCutoverWhileSourceIsWritten(t *testing.T) {
 	testnode.Parallel(t)
 	source, target := startRedis(t), testnode.StartCairn(t)
-	stop := keepWriting(t, source)
+	stop := keepWriting(t, source, "INCR", "counter")
 	s := migration(t, source.Addr(), target).live(t)
 	s.timeout = 2 * time.Second
 	wantError(t, s.Cutover(), "still receiving writes, and the target lacks those after the cutover; pass --partial")
@@ -154,6 +154,56 @@ func TestCutoverWhileSourceIsWritten(t *testing.T) {
 		t.Fatal(err)
 	}
 	expect(t, target, "GET counter", run(t, source, "GET counter").String())
+}
+
+func TestCutoverWhileSourceDeletes(t *testing.T) {
+	testnode.Parallel(t)
+	source, target := startRedis(t), testnode.StartCairn(t)
+	run(t, source, strings.Replace(populate, "5000", "20000", 1))
+	s := migration(t, source.Addr(), target).live(t)
+	s.timeout = 2 * time.Second
+	stop := keepWriting(t, source, "EVAL", "redis.call('DEL', redis.call('RANDOMKEY'))", "0")
+	poll.Until(t, "a key is deleted", func() bool { return run(t, target, "DBSIZE").Int() < 20000 })
+	wantError(t, s.Cutover(), "still receiving writes")
+	stop()
+
+	run(t, source, "FLUSHALL", "EVAL for\ti=1,3000\tdo\tredis.call('SET','k'..i,i,'PX',i*20)\tend 0")
+	m := migration(t, source.Addr(), target)
+	cutover(t, m.live(t))
+	if strings.Contains(m.log(), "still receiving writes") {
+		t.Error("expiry was counted as a write")
+	}
+}
+
+func TestCutoverCountsCurrentKeys(t *testing.T) {
+	testnode.Parallel(t)
+	source, target := startRedis(t), testnode.StartCairn(t)
+	run(t, source, "MSET a 1 b 2 c 3")
+	m := migration(t, source.Addr(), target)
+	s := m.live(t)
+	run(t, source, populate)
+	cutover(t, s)
+	if !strings.Contains(m.log(), "compared 5003 keys") {
+		t.Error("the log lacks the count of 5003 keys")
+	}
+}
+
+func TestCutoverRecopiesLibraries(t *testing.T) {
+	testnode.Parallel(t)
+	sources := []*testnode.Node{startRedis(t, "--cluster-enabled", "yes"), startRedis(t, "--cluster-enabled", "yes")}
+	if err := testnode.FormCluster(sources, time.Minute); err != nil {
+		t.Fatal(err)
+	}
+	for _, n := range sources {
+		run(t, n, "FUNCTION LOAD "+library)
+	}
+	target := testnode.StartCairn(t)
+	s := migration(t, sources[0].Addr(), target).live(t)
+	run(t, sources[0], "FUNCTION DELETE shop")
+	cutover(t, s)
+	if got := libraryNames(run(t, target, "FUNCTION LIST")); len(got) != 1 {
+		t.Errorf("got the libraries %q", got)
+	}
 }
 
 func TestScanRecopiesDifferences(t *testing.T) {
