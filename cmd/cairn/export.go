@@ -46,7 +46,7 @@ type exportCmd struct {
 func (exportCmd) Help() string {
 	return `Each key becomes one line, with its type, value, expiry and database; a large value continues over several lines. cairn load reads this back, as JSON Lines or CSV. CSV cells that a spreadsheet would run as formulas get a leading apostrophe, which cairn load removes.
 
-With --table, or in Parquet, each hash or JSON object becomes a row, with a column for each field. Matching keys of other types make the export fail, unless you pass --partial. For exact values in programs such as DuckDB, write Parquet, or CSV with --verbatim.
+With --table, or in Parquet, each hash or JSON object becomes a row, with a column for each field. Expiry times, or matching keys of other types, make the export fail, unless you pass --partial. For exact values in programs such as DuckDB, write Parquet, or CSV with --verbatim.
 
 A live export is throttled, and reads a snapshot of all shards at one instant. It fails if the user may not read all matching keys. If the keys go to standard output, --json prints its summary to standard error.
 

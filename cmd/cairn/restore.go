@@ -32,7 +32,7 @@ type restoreCmd struct {
 	TTL       string   `name:"ttl" enum:"keep,shift,none" default:"keep" help:"How to restore TTLs: keep retains the expiry times, so keys that have since expired are dropped; shift retains the remaining TTLs; none removes all expiry."`
 	Branch    []string `help:"The history to restore, if a shard has several (see backup list). Repeatable." placeholder:"ID"`
 	RDB       string   `name:"rdb" help:"Write a Redis RDB file instead of a data directory. DIR is then the scratch directory (default: next to the file)." placeholder:"FILE" type:"path"`
-	RDBFormat string   `name:"rdb-format" enum:"redis,valkey,cairn" default:"redis" help:"The server to write --rdb for: redis, valkey or cairn. Only cairn holds vector sets and the idempotency IDs of streams."`
+	RDBFormat string   `name:"rdb-format" enum:"redis,valkey,cairn" default:"redis" help:"The server to write --rdb for: redis, valkey or cairn. Only cairn keeps vector sets, search indexes, dictionaries and the idempotency IDs of streams."`
 	Partial   bool     `help:"Omit what cannot be restored, such as values that the format of --rdb cannot hold."`
 	DryRun    bool     `help:"Show the plan, the download size and the estimated duration, without restoring."`
 

@@ -42,6 +42,13 @@ const (
 	rawPiece             = 256 << 10
 )
 
+// maxAdvance limits the bytes of log by which a snapshot can be ahead of its checkpoint. Open
+// replays them into memory.
+const maxAdvance = 256 << 20
+
+// ErrAdvanceLimit means that a PendingSnapshot can no longer reach the store's current state.
+var ErrAdvanceLimit = errors.New("rdb: too much has been written since the checkpoint")
+
 // TakeSnapshot returns a snapshot of s. fs is the file system that holds s, or nil for the
 // operating system's.
 func TakeSnapshot(ctx context.Context, s *engine.Store, fs vfs.FS) (_ *Snapshot, err error) {
@@ -59,6 +66,7 @@ type PendingSnapshot struct {
 	s          *engine.Store
 	fs         vfs.FS
 	checkpoint *engine.Checkpoint
+	limit      engine.Offset // of at
 
 	at   engine.Offset
 	link uint32 // of the log at that offset
@@ -74,16 +82,20 @@ func PrepareSnapshot(ctx context.Context, s *engine.Store, fs vfs.FS) (*PendingS
 	if err != nil {
 		return nil, err
 	}
-	p := &PendingSnapshot{s: s, fs: fs, checkpoint: c, at: c.Until, now: time.UnixMilli(c.Wall)}
+	p := &PendingSnapshot{s: s, fs: fs, checkpoint: c, limit: c.Until + maxAdvance, at: c.Until, now: time.UnixMilli(c.Wall)}
 	if p.link, err = s.Log().LinkAt(p.at); err != nil {
 		return nil, errors.Join(err, c.Close())
 	}
 	return p, nil
 }
 
-// Advance moves the snapshot to the store's current state, and returns its log offset.
+// Advance moves the snapshot to the store's current state, and returns its log offset. After
+// ErrAdvanceLimit, only a new snapshot can reach that state.
 func (p *PendingSnapshot) Advance() (engine.Offset, error) {
 	at, now := p.s.End(), time.Now()
+	if at > p.limit {
+		return 0, ErrAdvanceLimit
+	}
 	if _, err := p.s.Log().Flush(); err != nil {
 		return 0, err
 	}

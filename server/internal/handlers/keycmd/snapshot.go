@@ -1,10 +1,13 @@
 package keycmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math"
 	"net"
+	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -13,6 +16,7 @@ import (
 	"github.com/cairndb/cairn/cluster/slotmap"
 	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/engine/rdb"
+	"github.com/cairndb/cairn/server/acl"
 	"github.com/cairndb/cairn/server/command"
 	"github.com/cairndb/cairn/server/glob"
 	"github.com/cairndb/cairn/server/node"
@@ -33,13 +37,19 @@ import (
 //	READ         → the frames of snapshot_send.go
 //
 // The last list has the slots that are being migrated key by key. Any reply can be an error, which
-// ends the connection unless another MARK can succeed.
+// ends the connection unless another MARK can succeed. After errSnapshotExpired, the client can
+// start again on a new connection.
 
 const (
-	// markTimeout limits the wait for a request, during which the checkpoint holds the log.
+	// markTimeout limits the time until READ, during which the checkpoint holds the log.
 	markTimeout = 10 * time.Minute
 	// stallTimeout limits how long a client that does not read keeps the snapshot's files on disk.
 	stallTimeout = time.Hour
+)
+
+var (
+	errSnapshotExpired    = cluster.TryAgain("Snapshot expired: it was not read in time, or too much was written meanwhile")
+	errPermissionsChanged = errors.New("the user's permissions have changed during the export")
 )
 
 // snapshotExport is the state of a CAIRN.KEYS SNAPSHOT.
@@ -47,6 +57,8 @@ type snapshotExport struct {
 	n      *node.Node
 	conn   *wire.Conn
 	secure bool
+	user   *acl.User
+	perms  *acl.Permissions // allow all that databases allows
 
 	pattern    glob.Pattern
 	types      []string
@@ -64,6 +76,7 @@ type exportedDB struct {
 
 func snapshot(c *command.Ctx) {
 	x := &snapshotExport{n: c.Node, secure: c.Secure, pattern: glob.CompileKeys(string(c.Args[2]))}
+	x.user, x.perms = c.User(), c.User().Permissions()
 	x.types = strings.FieldsFunc(string(c.Args[4]), func(r rune) bool { return r == ',' })
 	var ok bool
 	if x.slot, ok = c.IntArgInRange(3, -1, keys.Slots-1, "ERR Invalid or out of range slot"); !ok {
@@ -113,19 +126,36 @@ func (x *snapshotExport) selectDatabases(c *command.Ctx) bool {
 	return true
 }
 
+// checkPermissions fails if the user may have lost access to a selected key. A new password does
+// not end an export.
+func (x *snapshotExport) checkPermissions() error {
+	current := x.user.Permissions()
+	if current != x.perms && !current.All() && !slices.Equal(current.Selectors(), x.perms.Selectors()) {
+		return errPermissionsChanged
+	}
+	x.perms = current
+	return nil
+}
+
 func (x *snapshotExport) serve(ctx context.Context, pending *rdb.PendingSnapshot) error {
 	var out resp.Writer
+	deadline := time.Now().Add(markTimeout)
 	for out.Bool(x.restricted); ; {
-		x.conn.Timeout = markTimeout
+		if x.conn.Timeout = time.Until(deadline); x.conn.Timeout <= 0 {
+			return errSnapshotExpired
+		}
 		if err := errors.Join(x.conn.SendRaw(string(out.Buf)), x.conn.Flush()); err != nil {
 			return err
 		}
 		out.Buf = out.Buf[:0]
 		// Requests are short lines, so that a client cannot make the node allocate memory.
-		if err := x.conn.SetReadDeadline(time.Now().Add(markTimeout)); err != nil {
+		if err := x.conn.SetReadDeadline(deadline); err != nil {
 			return err
 		}
-		switch request, err := x.conn.Reader().ReadSlice('\n'); {
+		request, err := x.conn.Reader().ReadSlice('\n')
+		switch err = cmp.Or(err, x.checkPermissions()); {
+		case errors.Is(err, os.ErrDeadlineExceeded):
+			return errSnapshotExpired
 		case err != nil:
 			return err
 		case string(request) == "MARK\r\n":
@@ -146,7 +176,9 @@ func (x *snapshotExport) serve(ctx context.Context, pending *rdb.PendingSnapshot
 func (x *snapshotExport) mark(pending *rdb.PendingSnapshot, out *resp.Writer) error {
 	view := x.n.View()
 	offset, err := pending.Advance()
-	if x.view = nil; err != nil {
+	if x.view = nil; errors.Is(err, rdb.ErrAdvanceLimit) {
+		return errSnapshotExpired
+	} else if err != nil {
 		return err
 	}
 	var owned slotmap.Set
@@ -207,6 +239,7 @@ func (x *snapshotExport) migrates(slot uint16) bool {
 }
 
 func (x *snapshotExport) sendError(err error) error {
+	x.conn.Timeout = markTimeout // the deadline of the marks may have passed
 	var out resp.Writer
 	if errors.As(err, new(cluster.TryAgain)) {
 		out.Error("TRYAGAIN " + err.Error())

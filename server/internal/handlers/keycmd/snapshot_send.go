@@ -148,6 +148,9 @@ func (s *snapshotSender) step(db exportedDB, r engine.SurveyRange) (next uint64,
 }
 
 func (s *snapshotSender) key(t *engine.Txn, db int, k engine.Key, rec engine.Record) error {
+	if err := s.checkPermissions(); err != nil {
+		return err
+	}
 	typ := types.TypeName(rec.Type)
 	if s.payload = s.payload[:0]; len(s.types) == 0 || slices.Contains(s.types, typ) {
 		switch err := rdb.DumpTo(s, t, k, rec); {
@@ -163,6 +166,9 @@ func (s *snapshotSender) key(t *engine.Txn, db int, k engine.Key, rec engine.Rec
 }
 
 func (s *snapshotSender) Write(p []byte) (int, error) {
+	if err := s.checkPermissions(); err != nil {
+		return 0, err
+	}
 	for piece := range slices.Chunk(p, snapshotPartBytes) {
 		if s.payload = append(s.payload, piece...); len(s.payload) < snapshotPartBytes {
 			continue

@@ -10,6 +10,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -17,6 +19,8 @@ import (
 	"github.com/cairndb/cairn/cmd/cairn/internal/cli/human"
 	"github.com/cairndb/cairn/cmd/cairn/internal/cli/loss"
 	"github.com/cairndb/cairn/cmd/cairn/internal/cli/progress"
+	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/indexdef"
+	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/engine/fsutil"
 	"github.com/cairndb/cairn/engine/rdb"
 	"github.com/cairndb/cairn/replication/backup"
@@ -71,6 +75,9 @@ func (j *Job) writeRDB(ctx context.Context, format rdb.Format) (w rdb.FileStats,
 		return w, err
 	}
 	defer func() { err = errors.Join(err, store.Close()) }()
+	if err := j.checkDefinitions(store, format); err != nil {
+		return w, err
+	}
 	part := j.export + ".part"
 	file, err := os.Create(part)
 	if err != nil {
@@ -98,6 +105,31 @@ func (j *Job) writeRDB(ctx context.Context, format rdb.Format) (w rdb.FileStats,
 		return w, err
 	}
 	return w, publish(part, j.export)
+}
+
+// checkDefinitions fails if the server that the file is for would skip search indexes or
+// dictionaries.
+func (j *Job) checkDefinitions(store *engine.Store, format rdb.Format) error {
+	if format == rdb.FormatCairn {
+		return nil
+	}
+	var skipped []string
+	indexes, err := indexdef.FromStore(store)
+	if err != nil {
+		return err
+	}
+	if len(indexes) > 0 {
+		skipped = append(skipped, "the search indexes "+indexdef.Names(indexes))
+	}
+	err = indexdef.StoredDictionaries(store, func(_ int, add []string) error {
+		skipped = append(skipped, fmt.Sprintf("the dictionary %.100q", add[1]))
+		return nil
+	})
+	if err != nil || len(skipped) == 0 {
+		return err
+	}
+	return j.req.Losses.Check(loss.Partial, "Redis and Valkey would not load %s (--rdb-format cairn writes a file for Cairn)",
+		strings.Join(slices.Compact(skipped), ", or "))
 }
 
 // publish durably renames a file, unless the new name exists. A restore can take hours, during

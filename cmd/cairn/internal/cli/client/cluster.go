@@ -112,7 +112,12 @@ func (c *Client) runOnCluster(ctx context.Context, r request, where reach) error
 	if err != nil {
 		return err
 	}
-	defer c.drop(l)
+	if r.writes {
+		c.written[l] = true
+	}
+	if _, neededByWait := c.written[l]; !neededByWait {
+		defer c.drop(l)
+	}
 	v, err := c.exchange(ctx, l, r.args...)
 	if err != nil {
 		return fmt.Errorf("%s on all shards: %w; the command may have been executed", displayName(r.name), err)
@@ -120,8 +125,14 @@ func (c *Client) runOnCluster(ctx context.Context, r request, where reach) error
 	return c.print(ctx, r, v)
 }
 
-// connectCluster returns a new link to an embedded proxy, which the caller must drop.
+// connectCluster returns the link to an embedded proxy, and opens it if necessary.
 func (c *Client) connectCluster(ctx context.Context, retryFor time.Duration) (*link, error) {
+	if l := c.links[clusterAddr]; l != nil {
+		if c.resume(ctx, l) {
+			return l, nil
+		}
+		c.drop(l)
+	}
 	e := c.opts.Endpoint
 	access := wire.Access{TLS: e.TLS, Dialer: e.Dialer, User: e.User, Password: e.Password, Source: e.Source, Pin: e.Pin}
 	if c.settings.ownLogin {

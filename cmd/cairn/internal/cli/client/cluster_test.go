@@ -62,9 +62,19 @@ func TestCommandsCoverAllShards(t *testing.T) {
 
 func TestWaitCoversAllNodes(t *testing.T) {
 	testnode.Parallel(t)
-	nodes := testnode.StartCluster(t, 2)
+	nodes := testnode.StartCluster(t, 2, "--cluster-databases", "2")
 	s, second := open(t, nodes[0].Addr()), open(t, nodes[1].Addr())
 	s.play("SET a 1", "SET b 1", "WAITAOF 1 0 0 => 1) (integer) 1\n2) (integer) 0")
 	second.play("INFO commandstats => cmdstat_waitaof:calls=1")
-	s.play("SET a 2", "SET b 2", "CLIENT SETNAME other", "WAIT 0 0 => cannot be confirmed", "WAIT 0 0 => (integer) 0")
+	s.play("SET a 2", "SET b 2", "SELECT 1", "CLIENT SETNAME other", "GET a => nil", "SET b 3", "AUTH default any", "WAIT 0 0 => (integer) 0")
+	second.play("INFO commandstats => cmdstat_wait:calls=1")
+	s.play("SET a 2", "SET b 2", "RESET => RESET", "WAIT 0 0 => cannot be confirmed", "WAIT 0 0 => (integer) 0")
+
+	for _, write := range []string{"FLUSHALL", `FUNCTION LOAD "#!lua name=l\nredis.register_function('f', function() end)" => "l"`} {
+		second.play("CONFIG RESETSTAT")
+		s = open(t, nodes[0].Addr())
+		s.opts.Scope = AllShards
+		s.play(write, "SELECT 1", "DBSIZE => (integer) 0", "WAITAOF 1 0 0 => 1) (integer) 1")
+		second.play("INFO commandstats => cmdstat_waitaof:calls=1")
+	}
 }

@@ -25,6 +25,8 @@ type link struct {
 	err     error
 	// needsLogin means that the settings could not be applied. The link serves only one command.
 	needsLogin bool
+	// missed holds the commands that have changed the session's settings on other links.
+	missed []request
 }
 
 func (l *link) read() {
@@ -58,12 +60,27 @@ func (l *link) receive(ctx context.Context) (wire.Value, error) {
 // connect returns the link to a node, and opens it if necessary.
 func (c *Client) connect(ctx context.Context, addr string) (*link, error) {
 	if l := c.links[addr]; l != nil {
-		if !l.needsLogin && c.isAlive(l) {
+		if c.resume(ctx, l) {
 			return l, nil
 		}
 		c.drop(l)
 	}
 	return c.open(ctx, c.opts.Endpoint, addr)
+}
+
+// resume applies the settings that an idle link has missed, and reports whether it is usable.
+func (c *Client) resume(ctx context.Context, l *link) bool {
+	if l.needsLogin || !c.isAlive(l) {
+		return false
+	}
+	for _, r := range l.missed {
+		// An embedded proxy has fixed credentials, and must read from primaries.
+		if l.addr == clusterAddr && !r.is("select", "client|setname") || c.must(ctx, l, r.args...) != nil {
+			return false
+		}
+	}
+	l.missed = nil
+	return true
 }
 
 func (c *Client) open(ctx context.Context, e wire.Endpoint, addr string) (*link, error) {

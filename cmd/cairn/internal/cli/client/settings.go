@@ -65,12 +65,17 @@ func (s *settings) update(r request) bool {
 }
 
 // remember records a command that has succeeded on l, and closes the links that it has outdated.
+// Those that have written stay open, because WAIT needs them.
 func (c *Client) remember(l *link, r request) {
 	if !c.settings.update(r) {
 		return
 	}
 	for _, other := range c.links {
-		if other != l {
+		switch _, hasWritten := c.written[other]; {
+		case other == l:
+		case hasWritten && other != c.tx.link && r.name != "reset":
+			other.missed = append(other.missed, r)
+		default:
 			c.drop(other)
 		}
 	}

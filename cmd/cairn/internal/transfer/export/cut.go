@@ -38,6 +38,14 @@ type noSnapshotError struct{ cause string }
 
 func (e noSnapshotError) Error() string { return e.cause }
 
+// asNoSnapshot converts a node's failure to take a snapshot, because a scan needs no writable disk.
+func asNoSnapshot(err error) error {
+	if wire.IsReply(err, "MISCONF") || wire.IsReply(err, "ERR ") {
+		return noSnapshotError{err.Error()}
+	}
+	return err
+}
+
 // errSlotsMoving is a reply, so that it counts as transient.
 var errSlotsMoving = wire.ReplyError("TRYAGAIN slots are changing owners")
 
@@ -57,10 +65,13 @@ func (s *cutShard) id() string { return s.mark.Elems[1].Text }
 type cut struct {
 	dial      remote.Dialer
 	request   []string
+	slot      int // the only slot that has matching keys, or -1
 	shards    []*cutShard
 	mayPause  bool
 	migrating slotmap.Set
 }
+
+func (c *cut) covers(slot int) bool { return c.slot < 0 || c.slot == slot }
 
 func (c *cut) close() {
 	for _, s := range c.shards {
@@ -93,7 +104,9 @@ func (c *cut) take(ctx context.Context, seed string) error {
 	err := remote.With(ctx, c.dial, seed, func(conn *wire.Conn) error {
 		topology, err := conn.Topology(seed)
 		for _, s := range topology.Shards {
-			c.shards = append(c.shards, &cutShard{addr: s.Primary})
+			if c.slot < 0 || s.Has(c.slot) {
+				c.shards = append(c.shards, &cutShard{addr: s.Primary})
+			}
 		}
 		return err
 	})
@@ -110,7 +123,8 @@ func (c *cut) take(ctx context.Context, seed string) error {
 		if err = c.markInstant(ctx); err == nil {
 			err = c.assignSlots()
 		}
-		if !errors.As(err, new(noSnapshotError)) && !wire.IsReply(err, "TRYAGAIN") {
+		canMarkAgain := wire.IsReply(err, "TRYAGAIN") && !wire.IsReply(err, "TRYAGAIN Snapshot expired")
+		if !errors.As(err, new(noSnapshotError)) && !canMarkAgain {
 			break
 		}
 	}
@@ -206,11 +220,9 @@ func (c *cut) markPaused(ctx context.Context) (paused bool, err error) {
 	return begun == nil && ended == nil, err
 }
 
-// assignSlots fails unless each slot has exactly one owner, and the target of each key-by-key
+// assignSlots fails unless each covered slot has exactly one owner, and the target of its key-by-key
 // migration is in the cut. It adds a missing target, which may own no slots, for the next try.
 func (c *cut) assignSlots() error {
-	var all slotmap.Set
-	owned := 0
 	for _, s := range c.shards {
 		s.slots = slotmap.Set{}
 		for _, text := range s.mark.Elems[2].Strings() {
@@ -219,12 +231,18 @@ func (c *cut) assignSlots() error {
 				return errReply
 			}
 			s.slots.AddRange(r)
-			all.AddRange(r)
 		}
-		owned += s.slots.Len()
 	}
-	if owned != slotmap.Slots || all.Len() != slotmap.Slots {
-		return errSlotsMoving
+	for slot := range uint16(slotmap.Slots) {
+		owners := 0
+		for _, s := range c.shards {
+			if s.slots.Has(slot) {
+				owners++
+			}
+		}
+		if owners != 1 && c.covers(int(slot)) {
+			return errSlotsMoving
+		}
 	}
 	c.migrating = slotmap.Set{}
 	for _, s := range c.shards {
@@ -232,12 +250,15 @@ func (c *cut) assignSlots() error {
 			if len(move.Elems) != 3 {
 				return errReply
 			}
+			slot := uint16(move.Elems[0].Int()) % slotmap.Slots
+			if !c.covers(int(slot)) {
+				continue
+			}
 			target := slices.IndexFunc(c.shards, func(t *cutShard) bool { return t.id() == move.Elems[1].Text })
 			if target < 0 {
 				c.shards = append(c.shards, &cutShard{addr: wire.NodeAddr(move.Elems[2].Text, s.addr)})
 				return errSlotsMoving
 			}
-			slot := uint16(move.Elems[0].Int()) % slotmap.Slots
 			c.migrating.Add(slot)
 			c.shards[target].slots.Add(slot)
 		}

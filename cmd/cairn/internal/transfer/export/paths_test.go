@@ -139,8 +139,16 @@ func TestEveryPathCarriesAllState(t *testing.T) {
 		_, downloadErr := download(t, source)
 		file := filepath.Join(t.TempDir(), "dump.rdb")
 		_, restoreErr := cairn(t, "", "restore", backups, "--at", "all", "--rdb", file)
-		for option, err := range map[string]error{"rdb-export-partial": downloadErr, "--partial": restoreErr} {
-			for _, want := range []string{option, "k:vectors", "k:orders"} {
+		do(t, source, "FT.DROPINDEX", "index")
+		do(t, source, "FT.DICTDEL", "words", "cairn")
+		mustCairn(t, "", "backup", "now", source.Addr(), "--name", "keys")
+		_, keysErr := cairn(t, "", "restore", backups, "--at", "keys", "--rdb", file)
+		for err, causes := range map[error][]string{
+			downloadErr: {"rdb-export-partial", "k:vectors", "k:orders"},
+			restoreErr:  {"--partial", `indexes "index"`, `dictionary "words"`},
+			keysErr:     {"--partial", "k:vectors", "k:orders"},
+		} {
+			for _, want := range causes {
 				if !strings.Contains(fmt.Sprint(err), want) {
 					t.Errorf("got error %v, want %s", err, want)
 				}

@@ -26,7 +26,11 @@ import (
 func (s *sink) snapshot(ctx context.Context, e wire.Endpoint) error {
 	ctx, cancel := context.WithCancel(ctx) // closes the connections
 	defer cancel()
-	c := &cut{dial: e.Dial, request: s.snapshotRequest(), mayPause: true}
+	slot := -1
+	if only, ok := keytool.OnlySlot(s.Match); ok {
+		slot = int(only)
+	}
+	c := &cut{dial: e.Dial, request: s.snapshotRequest(slot), slot: slot, mayPause: true}
 	defer c.close()
 	const retryFor, quietRetry = time.Minute, 2 * time.Second
 	logf := s.Logf
@@ -38,7 +42,7 @@ func (s *sink) snapshot(ctx context.Context, e wire.Endpoint) error {
 		return e.Addr
 	}}
 	_, err := retry.Do(ctx, e.Addr, remote.Idempotent, func(wire.Hop) (wire.Value, error) {
-		err := c.take(ctx, e.Addr)
+		err := asNoSnapshot(c.take(ctx, e.Addr))
 		if errors.As(err, new(noSnapshotError)) {
 			err = remote.Permanent(err)
 		}
@@ -57,23 +61,21 @@ func (s *sink) snapshot(ctx context.Context, e wire.Endpoint) error {
 				return r.read(shard, last)
 			})
 		}
-		if err := group.Wait(); err != nil {
+		if err := group.Wait(); err != nil && !r.started {
+			return asNoSnapshot(err)
+		} else if err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (s *sink) snapshotRequest() []string {
+func (s *sink) snapshotRequest(slot int) []string {
 	types := ""
 	if s.table != nil {
 		types = record.TypeHash + "," + record.TypeJSON
 	}
-	slot := "-1"
-	if only, ok := keytool.OnlySlot(s.Match); ok {
-		slot = itoa(int64(only))
-	}
-	request := []string{"CAIRN.KEYS", "SNAPSHOT", cmp.Or(s.Match, "*"), slot, types, itoa(s.keyRate())}
+	request := []string{"CAIRN.KEYS", "SNAPSHOT", cmp.Or(s.Match, "*"), strconv.Itoa(slot), types, itoa(s.keyRate())}
 	for _, db := range s.Databases {
 		request = append(request, strconv.Itoa(db))
 	}
@@ -93,6 +95,7 @@ type snapshotReader struct {
 	mu              sync.Mutex     // also guards the sink
 	migrated        map[dbKey]bool // the keys of migrating slots that have been emitted
 	examined, total int64
+	started         bool // a shard has sent its first frame
 }
 
 // read reads a shard's frames up to the one named last.
@@ -131,7 +134,7 @@ func (r *snapshotReader) count(what string, n int64) {
 	defer r.mu.Unlock()
 	switch what {
 	case "total":
-		r.total += n
+		r.total, r.started = r.total+n, true
 	case "examined":
 		if r.examined += n; r.Scanned != nil {
 			r.Scanned(AllDatabases, min(r.examined, r.total), r.total)

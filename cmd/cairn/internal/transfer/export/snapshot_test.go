@@ -3,9 +3,11 @@ package export
 import (
 	"bytes"
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net"
 	"strconv"
 	"strings"
 	"sync"
@@ -133,6 +135,23 @@ func TestLiveExportIsASnapshot(t *testing.T) {
 		if got, want := fmt.Sprint(values, err), "map[m:{b}both:1 m:{b}moved:1 m:{b}stays:1] <nil>"; got != want {
 			t.Errorf("got %s, want %s", got, want)
 		}
+		values, err = exportStrings(t, admin, Options{Match: "m:{b}*"}, func() {})
+		if len(values) != 3 || err != nil {
+			t.Errorf("one slot: got %v, %v", values, err)
+		}
+	})
+	t.Run("one slot needs only its shard", func(t *testing.T) {
+		owner, other := nodes[0], nodes[1]
+		if v, _ := owner.Do("GET", "k:{a}"); v.IsError() {
+			owner, other = other, owner
+		}
+		do(t, owner, "SET", "o:{a}", "1")
+		do(t, other, "CONFIG", "RESETSTAT")
+		values, err := exportStrings(t, wire.Endpoint{Addr: owner.Addr()}, Options{Match: "o:{a}*"}, func() {})
+		if stats := do(t, other, "INFO", "commandstats").Text; len(values) != 1 || err != nil ||
+			strings.Contains(stats, "cairn.cut") || strings.Contains(stats, "cairn.keys") {
+			t.Errorf("got %v, %v, and on the other shard %s", values, err, stats)
+		}
 	})
 }
 
@@ -166,4 +185,66 @@ func TestSnapshotOfLargeValues(t *testing.T) {
 	if got := digests(target); got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
+}
+
+func TestSnapshotEndsWhenPermissionsChange(t *testing.T) {
+	testnode.Parallel(t)
+	node := testnode.StartCairn(t)
+	mustCairn(t, setAll(200, "secret"), "load", node.Addr())
+	alice := wire.Endpoint{Addr: node.Addr(), User: "alice", Password: "pw"}
+	for rule, revokes := range map[string]bool{"resetkeys": true, "-dump": true, ">another": false} {
+		do(t, node, "ACL", "SETUSER", "alice", "reset", "on", ">pw", "~k:*", "+@all")
+		conn, err := alice.Dial(t.Context(), alice.Addr)
+		check(t, err)
+		_, err = conn.Must("CAIRN.KEYS", "SNAPSHOT", "*", "-1", "", "0")
+		check(t, err)
+		// At this rate, the keys take several steps.
+		_, exportErr := exportStrings(t, alice, Options{Match: "k:*", Rate: 100}, func() { do(t, node, "ACL", "SETUSER", "alice", rule) })
+		check(t, errors.Join(conn.SendRaw("MARK\r\n"), conn.Flush()))
+		mark, err := conn.Receive()
+		check(t, errors.Join(err, conn.Close()))
+		for _, err := range []error{exportErr, mark.Err()} {
+			if (err != nil) != revokes || revokes && !strings.Contains(err.Error(), "permissions have changed") {
+				t.Errorf("%s: got error %v", rule, err)
+			}
+		}
+	}
+}
+
+// TestExportRetriesAnExpiredSnapshot delays an export's first MARK until the log is too long.
+func TestExportRetriesAnExpiredSnapshot(t *testing.T) {
+	testnode.Parallel(t)
+	node := testnode.StartCairn(t)
+	value := make([]byte, 8<<20)
+	_, _ = rand.Read(value)
+	fill := sync.OnceFunc(func() {
+		for range 33 {
+			do(t, node, "SET", "large", string(value))
+		}
+		do(t, node, "SET", "k", "late")
+	})
+	e := wire.Endpoint{Addr: node.Addr(), Dialer: func(ctx context.Context, addr string) (net.Conn, error) {
+		conn, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
+		return markHook{conn, fill}, err
+	}}
+	values, err := exportStrings(t, e, Options{Match: "k"}, func() {})
+	if check(t, err); values["k"] != "late" {
+		t.Errorf("got %v", values)
+	}
+	if stats := do(t, node, "INFO", "commandstats").Text; !strings.Contains(stats, "cairn.keys|snapshot:calls=2") {
+		t.Errorf("want a second snapshot, got %s", stats)
+	}
+}
+
+// markHook calls before ahead of each MARK.
+type markHook struct {
+	net.Conn
+	before func()
+}
+
+func (c markHook) Write(p []byte) (int, error) {
+	if string(p) == "MARK\r\n" {
+		c.before()
+	}
+	return c.Conn.Write(p)
 }

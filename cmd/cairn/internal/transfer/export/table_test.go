@@ -42,3 +42,18 @@ SET a:text x
 		check(t, exportCSV(target.Addr()))
 	}
 }
+
+func TestTablesRejectExpiryTimes(t *testing.T) {
+	testnode.Parallel(t)
+	node := testnode.StartCairn(t)
+	mustCairn(t, "HSET key a 1\nEXPIRE key 9000\nHSET field a 1 b 2\nHEXPIRE field 9000 FIELDS 1 b\n", "load", node.Addr())
+	for _, name := range []string{"key", "field"} {
+		args := []string{"export", node.Addr(), "--table", "--match", name}
+		out, err := cairn(t, "", args...)
+		if text := fmt.Sprint(err); out != "" || !strings.Contains(text, "expiry times of 1 key") || !strings.Contains(text, "--partial") {
+			t.Errorf("%s: got %q, %v, want an error that names --partial", name, out, err)
+		}
+		mustCairn(t, "", append(args, "--partial")...)
+	}
+	mustCairn(t, "", "export", node.Addr(), "--table", "--match", "field", "--columns", "a")
+}

@@ -39,8 +39,23 @@ func listColumns(columns []*column) string {
 
 func (t *Table) noteOmissions() {
 	t.noteColumns("--columns names fields that no key has: %s", where(t.fields, func(c *column) bool { return t.fixed && c.lastRow == 0 }))
-	if t.expiring > 0 {
-		t.notes = append(t.notes, "the table omits the expiry of "+human.Count(t.expiring, "key", "keys"))
+}
+
+// checkExpiry fails if a key or field that would expire becomes a permanent row or cell.
+func (t *Table) checkExpiry() error {
+	if t.expiring == 0 {
+		return nil
+	}
+	return t.Losses.Check(loss.Partial, "a table omits the expiry times of %s, such as %s, which JSON Lines keeps",
+		human.Count(t.expiring, "key or field", "keys or fields"), textfile.Quote(t.firstExpiring))
+}
+
+func (t *Table) countExpiry(key string, at int64) {
+	if at == 0 {
+		return
+	}
+	if t.expiring++; t.expiring == 1 {
+		t.firstExpiring = key
 	}
 }
 

@@ -34,7 +34,8 @@ type Options struct {
 	EmptyAsNull *bool
 	Terminal    bool   // control characters in CSV are escaped
 	TempDir     string // empty for the system's
-	// Losses accepts a table from which cairn load would read other names or values.
+	// Losses accepts a table from which cairn load would read other names or values, or
+	// that omits expiry times.
 	Losses *loss.Policy
 }
 
@@ -47,6 +48,7 @@ type Table struct {
 	indexes map[int][]*index // by database
 
 	rows, expiring int64
+	firstExpiring  string
 	lastDB         int
 	severalDBs     bool
 	notes          []string
@@ -90,9 +92,8 @@ func (t *Table) Add(r *record.Record) (err error) {
 		return err
 	}
 	t.severalDBs = t.severalDBs || t.rows > 0 && r.DB != t.lastDB
-	if t.lastDB = r.DB; r.ExpireAt != 0 {
-		t.expiring++
-	}
+	t.lastDB = r.DB
+	t.countExpiry(r.Key, r.ExpireAt)
 	t.put(t.key, value{kindVerbatim, r.Key})
 	t.put(t.db, value{kindNumber, strconv.Itoa(r.DB)})
 	if r.Type != record.TypeHash || isPacked(t.row, t.rowSize) {
@@ -112,8 +113,12 @@ func (t *Table) addHash(r *record.Record) error {
 		}
 	}
 	for _, e := range r.Elements {
+		cells := len(t.row)
 		if err := t.addField(e.Name, hashValue(indexes, e)); err != nil {
 			return err
+		}
+		if len(t.row) > cells {
+			t.countExpiry(r.Key, e.ExpireAt)
 		}
 	}
 	return nil
@@ -169,6 +174,9 @@ type Summary struct {
 // Write writes the table as record.CSV or record.Parquet. It can be called once.
 func (t *Table) Write(ctx context.Context, format record.Format, out io.Writer) (s Summary, err error) {
 	if err := t.applyIndexes(); err != nil {
+		return s, err
+	}
+	if err := t.checkExpiry(); err != nil {
 		return s, err
 	}
 	unnamed := where(t.fields, func(c *column) bool { return c.name == "" || !utf8.ValidString(c.name) })

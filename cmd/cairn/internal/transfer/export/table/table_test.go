@@ -55,7 +55,7 @@ func write(t *testing.T, table *Table, format record.Format, rows ...*record.Rec
 func TestCSV(t *testing.T) {
 	type rows = []*record.Record
 	other := hash("_KEY", "2")
-	other.DB, other.ExpireAt = 3, 1
+	other.DB = 3
 	partial := Options{Losses: loss.NewPolicy(func(string) {}, map[loss.Option]bool{loss.Partial: true})}
 	formulas := rows{hash("=a", "-5"), hash("=a", "-1+2"), hash("=a", " @b"), hash("=a", "-1.5,-2")}
 	for name, test := range map[string]struct {
@@ -68,7 +68,7 @@ func TestCSV(t *testing.T) {
 		"widest row":     {Options{}, rows{hash("b", "1"), hash("a", "2"), hash("a", "3", "b", "4")}, "a,\"b\"\n,1\n2,\n3,4\n", ""},
 		"repeated field": {Options{}, rows{hash("a", "1", "a", "2")}, "a\n1\n", ""},
 		"selection":      {Options{Columns: []string{"c", "x", "a"}}, rows{hash("a", "1", "b", "2", "c", "3")}, "c,\"x\",\"a\"\n3,,1\n", `no key has: "x"`},
-		"databases":      {Options{KeyColumn: "_key"}, rows{hash("_KEY", "1"), other}, "_key_2,_db,_KEY\nk,0,1\nk,3,2\n", "expiry of 1 key"},
+		"databases":      {Options{KeyColumn: "_key"}, rows{hash("_KEY", "1"), other}, "_key_2,_db,_KEY\nk,0,1\nk,3,2\n", ""},
 		"binary":         {partial, rows{hash("\xfe", `=\`), hash("\xfe", "a\xff")}, "\\xFE\n\\x3D\\x5C\na\\xFF\n", "escapes"},
 		"formulas":       {partial, formulas, "\"'=a\"\n-5\n\"'-1+2\"\n\"' @b\"\n\"-1.5,-2\"\n", "3 cells"},
 		"infinity":       {Options{}, rows{hash("a", "-inf", "b", "-inf+1")}, "a,\"b\"\n-inf,\"'-inf+1\"\n", "1 cell"},
