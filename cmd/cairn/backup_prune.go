@@ -1,11 +1,13 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"time"
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/cli/human"
+	"github.com/cairndb/cairn/replication/backup/bucket"
 	"github.com/cairndb/cairn/replication/backup/repo"
 )
 
@@ -69,17 +71,40 @@ func (c *backupKeepCmd) Run(out *output) error {
 	if err != nil {
 		return err
 	}
-	cut, err := repo.Keep(ctx, b, c.Name, !c.Release)
+	if c.Release {
+		err = c.release(ctx, out, b)
+	} else {
+		err = c.keep(ctx, out, b)
+	}
 	if errors.Is(err, repo.ErrNoCut) {
 		return fmt.Errorf("%w; `cairn backup list` shows the available names", err)
 	}
+	return err
+}
+
+func (c *backupKeepCmd) keep(ctx context.Context, out *output, b bucket.Bucket) error {
+	cut, err := repo.Keep(ctx, b, c.Name)
 	if err != nil {
 		return err
 	}
-	status := "is kept until it is released (--release)"
-	if c.Release {
-		status = "will be deleted after the retention period"
-	}
-	fmt.Fprintf(out.stdout, "%s of %s %s\n", cut.Title, repo.FormatTime(time.UnixMilli(cut.Wall)), status)
+	c.printStatus(out, cut.Wall, "is kept until it is released (--release)")
 	return nil
+}
+
+func (c *backupKeepCmd) release(ctx context.Context, out *output, b bucket.Bucket) error {
+	released, stillKept, err := repo.Release(ctx, b, c.Name)
+	if err != nil {
+		return err
+	}
+	for _, k := range released {
+		c.printStatus(out, k.Wall, "will be deleted after the retention period")
+	}
+	if stillKept != nil {
+		c.printStatus(out, stillKept.Wall, "is intact and remains kept; repeat the command to release it too")
+	}
+	return nil
+}
+
+func (c *backupKeepCmd) printStatus(out *output, wall int64, status string) {
+	fmt.Fprintf(out.stdout, "%s of %s %s\n", c.Name, repo.FormatTime(time.UnixMilli(wall)), status)
 }

@@ -66,3 +66,23 @@ func TestFileThatWasUploadedCorrupt(t *testing.T) {
 		expect(exitCorrupt, "restore", url, "--into", n.Addr(), "--prefix", "old:")
 	}
 }
+
+// TestVerifyRejectsUncheckedFiles uses encrypted files that their node did not verify.
+func TestVerifyRejectsUncheckedFiles(t *testing.T) {
+	testnode.Parallel(t)
+	_, url := goldenBucket(t, "sealed")
+	for _, c := range []struct {
+		options []string
+		code    int
+		message string
+	}{
+		{nil, exitFailure, "pass --partial"},
+		{[]string{"--partial"}, exitOK, "files were not checked"},
+		{[]string{"--identity", "../../replication/backup/repo/testdata/v1/key.txt"}, exitOK, "is intact: "},
+	} {
+		code, text, stderr := runCommand(append([]string{"backup", "verify", url, "--read"}, c.options...)...)
+		if code != c.code || !strings.Contains(text+stderr, c.message) {
+			t.Errorf("%v: got exit code %d, want %d and %q\n%s%s", c.options, code, c.code, c.message, text, stderr)
+		}
+	}
+}

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/cairndb/cairn/cluster/slotmap"
 	"github.com/cairndb/cairn/replication/backup/bucket"
 )
 
@@ -83,7 +84,7 @@ func (l *Listing) checkCuts(garbage map[string]bool) error {
 		if !isKept && (garbage[c.Name()] || c.Wall < l.pruned()) {
 			continue
 		}
-		switch _, err := (&planner{view: v, want: Target{Slots: allSlots()}}).planCut(c); {
+		switch err := v.checkComplete(c); {
 		case err == nil:
 		case isKept:
 			return fmt.Errorf("the storage does not list all of the backup %s: %w. "+release, c.Title, err)
@@ -92,6 +93,12 @@ func (l *Listing) checkCuts(garbage map[string]bool) error {
 		}
 	}
 	return nil
+}
+
+// checkComplete returns an error if the listing lacks a part of a named backup.
+func (v *view) checkComplete(c *Cut) error {
+	_, err := (&planner{view: v, want: Target{Slots: allSlots()}}).planCut(c)
+	return err
 }
 
 // unlistedManifests returns the upload times of the files that may belong to an unexpired
@@ -118,12 +125,24 @@ func (w *prunePlan) unlistedManifests() (spans []span) {
 			active.to = max(active.to, l.Times[h.Name()].Add(time.Hour).UnixMilli())
 			ownedSlots = ownedSlots || h.Slots != ""
 		}
-		if len(x.heads) == 0 {
-			active.to, ownedSlots = math.MaxInt64, true
+		if len(x.heads) == 0 { // they are unlisted, or have expired since the shard was removed
+			active.to, ownedSlots = math.MaxInt64, l.mayOwnSlots(x.id)
 		}
 		if ownedSlots {
 			spans = append(spans, active)
 		}
 	}
 	return spans
+}
+
+// mayOwnSlots reports whether a point-in-time restore could need a line that has no listed heads.
+func (l *Listing) mayOwnSlots(line string) bool {
+	if len(l.Maps) > 0 {
+		return slices.ContainsFunc(l.Maps, func(m *Map) bool { return m.Slots[line] != "" })
+	}
+	claimed := 0
+	for _, slots := range l.claims() {
+		claimed += slots.Len()
+	}
+	return claimed < slotmap.Slots
 }

@@ -45,10 +45,17 @@ func longHistory(t *testing.T, end time.Time) *buckettest.Memory {
 	t.Helper()
 	now := end.Add(-60 * oneDay)
 	b := buckettest.NewMemory(func() time.Time { return now })
+	addLongHistory(t, b, &now)
+	return b
+}
+
+// addLongHistory writes the objects of longHistory, and advances now, which is the bucket's clock.
+func addLongHistory(t *testing.T, b *buckettest.Memory, now *time.Time) {
+	t.Helper()
 	line, terms, parent := id("1"), Terms{{ID: id("a")}}, ""
 	err := Put(t.Context(), b, &Identity{Cluster: line})
 	for day := range uint64(60) {
-		now = now.Add(oneDay)
+		*now = now.Add(oneDay)
 		run, wall, offset := fmt.Sprintf("%08d", day), now.UnixMilli(), 100*(day+1)
 		putText(t, b, Piece{Line: line, Term: id("a"), From: offset - 100, To: offset, Since: wall, Wall: wall, Size: 1}.Name(), "x")
 		err = errors.Join(err, Put(t.Context(), b, &Head{Line: line, Position: Position{terms, offset}, Wall: wall, Slots: "0-16383", Keep: 35 * 86400}))
@@ -66,7 +73,6 @@ func longHistory(t *testing.T, end time.Time) *buckettest.Memory {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return b
 }
 
 func objectNames(t *testing.T, b bucket.Bucket) (names []string) {
@@ -126,10 +132,91 @@ func TestLostBackupCanBeReleased(t *testing.T) {
 	if _, err := Prune(t.Context(), b, "", oneDay, time.Now()); err == nil || !strings.Contains(err.Error(), "URL kept --release") {
 		t.Fatalf("got %v, want the command that releases the backup", err)
 	}
-	if _, err := Keep(t.Context(), b, "kept", false); err != nil {
+	if _, _, err := Release(t.Context(), b, "kept"); err != nil {
 		t.Fatal(err)
 	}
 	if p, err := Prune(t.Context(), b, "", oneDay, time.Now()); err != nil || p.Bytes == 0 {
 		t.Errorf("got %+v, %v, want expired files to be deleted", p, err)
+	}
+}
+
+// TestReleaseLostBackupWhoseNameIsReused checks that the command that a prune names unblocks it, and
+// does not release the intact backup.
+func TestReleaseLostBackupWhoseNameIsReused(t *testing.T) {
+	t.Parallel()
+	for _, lost := range []string{cutDir, snapshotDir} {
+		ctx, b := t.Context(), longHistory(t, time.Now())
+		all, head := objectNames(t, b), mustLoad(t, b).Heads[0]
+		newer := &Cut{Title: "kept", Wall: head.Wall, Lines: []CutLine{{Line: head.Line, Position: head.Position, Slots: head.Slots}}}
+		oldest := all[slices.IndexFunc(all, func(name string) bool { return strings.HasPrefix(name, lost) })]
+		if err := errors.Join(b.Delete(ctx, oldest), Put(ctx, b, newer), Put(ctx, b, &Kept{Title: "kept", Wall: newer.Wall})); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := Prune(ctx, b, "", oneDay, time.Now()); err == nil || !strings.Contains(err.Error(), "URL kept --release") {
+			t.Fatalf("%s: got %v, want the command that releases the backup", lost, err)
+		}
+		for _, wantKept := range []bool{true, false} {
+			if released, stillKept, err := Release(ctx, b, "kept"); err != nil || len(released) != 1 || (stillKept != nil) != wantKept {
+				t.Fatalf("%s: got %v, %v, %v", lost, released, stillKept, err)
+			}
+			if _, err := Prune(ctx, b, "", oneDay, time.Now()); err != nil {
+				t.Errorf("%s: %v", lost, err)
+			}
+			if got := mustLoad(t, b).IsKept(newer); got != wantKept {
+				t.Errorf("%s: the intact backup is kept: got %v, want %v", lost, got, wantKept)
+			}
+		}
+	}
+}
+
+// TestKeptBackupOfRemovedShard checks that a line whose heads have expired does not retain the files
+// of other lines.
+func TestKeptBackupOfRemovedShard(t *testing.T) {
+	t.Parallel()
+	for _, hasMap := range []bool{true, false} {
+		ctx, now := t.Context(), time.Now()
+		clock := now.Add(-70 * oneDay)
+		b := buckettest.NewMemory(func() time.Time { return clock })
+		line, at, wall := id("2"), Position{Terms{{ID: id("b")}}, 100}, clock.UnixMilli()
+		err := errors.Join(
+			Put(ctx, b, &Snapshot{Line: line, Run: "00000099", Terms: at.Terms, Start: Start{Offset: 100}, Until: 100, WallUntil: wall}),
+			Put(ctx, b, &Head{Line: line, Position: at, Wall: wall, Slots: "0-16383"}),
+			Put(ctx, b, &Cut{Title: "idle", Wall: wall, Lines: []CutLine{{Line: line, Position: at, Slots: "0-16383"}}}),
+			Put(ctx, b, &Kept{Title: "idle", Wall: wall}))
+		if hasMap {
+			err = errors.Join(err, Put(ctx, b, &Map{Generation: 1, Table: 1, Wall: wall, Slots: map[string]string{line: "0-16383"}}))
+			clock = now.Add(-60 * oneDay)
+			err = errors.Join(err, Put(ctx, b, &Map{Generation: 1, Table: 2, Wall: clock.UnixMilli(), Slots: map[string]string{id("1"): "0-16383"}}))
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		clock = now.Add(-60 * oneDay)
+		addLongHistory(t, b, &clock)
+		for _, keep := range []time.Duration{35 * oneDay, oneDay} { // the first prune deletes the head
+			if p, err := Prune(ctx, b, "", keep, now); err != nil || p.Bytes == 0 {
+				t.Errorf("map %v, retention %v: got %+v, %v, want expired files to be deleted", hasMap, keep, p, err)
+			}
+		}
+		if _, err := Plan(mustLoad(t, b), Target{Cut: "idle"}); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
+func TestUnlistedHeadsAndManifestRetainFiles(t *testing.T) {
+	t.Parallel()
+	ctx, b := t.Context(), longHistory(t, time.Now())
+	l := mustLoad(t, b)
+	if err := Put(ctx, b, &Map{Generation: 1, Table: 1, Wall: 1, Slots: map[string]string{id("1"): "0-16383"}}); err != nil {
+		t.Fatal(err)
+	}
+	newest := l.Snapshots[len(l.Snapshots)-1]
+	faulty := hidingBucket{hidingBucket{b, headDir, true, true}, newest.Name(), true, true}
+	if p, err := Prune(ctx, faulty, "", 35*oneDay, time.Now()); err != nil || p.Bytes == 0 {
+		t.Fatalf("got %+v, %v, want expired files to be deleted", p, err)
+	}
+	if file := DataKey(sha256.Sum256(nil), newest.Run); !slices.Contains(objectNames(t, b), file) {
+		t.Errorf("lost %s", file)
 	}
 }

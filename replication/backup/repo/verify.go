@@ -377,40 +377,5 @@ func (count progressWriter) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// Keep exempts a named backup from retention or, if on is false, removes the exemption. It returns
-// the backup, and an error if it can no longer be restored.
-func Keep(ctx context.Context, b bucket.Bucket, title string, on bool) (*Cut, error) {
-	l, err := Load(ctx, b)
-	if err != nil {
-		return nil, err
-	}
-	cut, err := l.cut(title)
-	if i := slices.IndexFunc(l.Kept, func(k *Kept) bool { return k.Title == title }); err != nil && !on && i >= 0 {
-		cut, err = &Cut{Title: title, Wall: l.Kept[i].Wall}, nil // only the marker remains
-	}
-	if err != nil {
-		return nil, err
-	}
-	k := &Kept{Title: cut.Title, Wall: cut.Wall}
-	if !on {
-		return cut, b.Delete(ctx, k.Name())
-	}
-	if err := Put(ctx, b, k); err != nil {
-		return nil, err
-	}
-	// A concurrent prune may have started to remove it.
-	if l, err = Load(ctx, b); err == nil {
-		_, err = Plan(l, Target{Cut: title})
-	}
-	return cut, err
-}
-
-// IsKept reports whether a backup is exempt from retention.
-func (l *Listing) IsKept(c *Cut) bool {
-	return slices.ContainsFunc(l.Kept, func(k *Kept) bool { return k.marks(c) })
-}
-
-func (k *Kept) marks(c *Cut) bool { return k.Title == c.Title && k.Wall == c.Wall }
-
 // Newest returns the time of the latest upload, by the storage's clock.
 func (l *Listing) Newest() time.Time { return l.clock(time.Unix(1<<40, 0)) }

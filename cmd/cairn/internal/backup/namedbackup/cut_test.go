@@ -1,10 +1,16 @@
 package namedbackup
 
 import (
+	"bufio"
 	"errors"
+	"io"
+	"net"
 	"testing"
+	"testing/synctest"
 
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/loss"
 	"github.com/cairndb/cairn/replication/backup/repo"
+	"github.com/cairndb/cairn/server/wire"
 )
 
 // TestCheckCut checks that a cut must include every shard that owns slots, and both sides of each
@@ -30,4 +36,43 @@ func TestCheckCut(t *testing.T) {
 			t.Errorf("%s: %v", c.name, err)
 		}
 	}
+}
+
+// slowPrimary returns a connection to a primary on which every pause expires before the cut ends.
+func slowPrimary(t *testing.T) *wire.Conn {
+	t.Helper()
+	const position = "*8\r\n+line\r\n+a\r\n+slots\r\n+0-16383\r\n+shards\r\n:1\r\n+terms\r\n*1\r\n*2\r\n+b\r\n:0\r\n"
+	client, server := net.Pipe()
+	t.Cleanup(func() { _ = client.Close() })
+	go func() {
+		for r := bufio.NewReader(server); ; {
+			request, err := wire.ReadValue(r)
+			if err != nil {
+				return
+			}
+			reply := ":0\r\n"
+			if request.Elems[1].Text == "BEGIN" {
+				reply = position
+			}
+			_, _ = io.WriteString(server, reply)
+		}
+	}()
+	return wire.NewConn(client)
+}
+
+func TestInexactCutNeedsOption(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b := &clusterBackup{shards: []*shardBackup{{primary: slowPrimary(t), members: []string{"primary"}}}}
+		var result Result
+		err := b.cut(t.Context(), &result)
+		if refusal, ok := errors.AsType[*loss.Error](err); !ok || refusal.Option != loss.AllowInexact {
+			t.Fatalf("got %v, want an error that names %s", err, loss.AllowInexact)
+		}
+		reports := 0
+		b.req.Losses = loss.NewPolicy(func(string) { reports++ }, map[loss.Option]bool{loss.AllowInexact: true})
+		if err := b.cut(t.Context(), &result); err != nil || result.Exact || reports != 1 {
+			t.Errorf("got %v, exact %v and %d reports, want an inexact cut and one report", err, result.Exact, reports)
+		}
+	})
 }
