@@ -24,7 +24,7 @@ type clusterRestoreCmd struct {
 	Identity   []string      `allowempty:"" placeholder:"FILE" type:"path" help:"File with the private key, if the backup is encrypted."`
 	TTL        string        `name:"ttl" enum:"keep,shift,none" default:"keep" help:"How to restore TTLs: keep, shift or none, as in cairn restore."`
 	Branch     []string      `env:"CAIRN_RESTORE_BRANCH" placeholder:"ID" help:"The history to restore, if a shard has several (see backup list). Repeatable."`
-	Partial    bool          `help:"Omit function libraries that conflict with those of another shard."`
+	Partial    bool          `env:"CAIRN_RESTORE_PARTIAL" help:"Omit function libraries that conflict with those of another shard."`
 	ConfigFile string        `name:"cluster-config-file" default:"nodes.conf" help:"The server's cluster-config-file."`
 	Finished   bool          `env:"CAIRN_RESTORE_FINISHED" help:"Restore nothing, because the cluster has been formed. Otherwise, the loss of all data directories repeats the restore."`
 	Wait       time.Duration `default:"6m" help:"How long another node may be unreachable."`

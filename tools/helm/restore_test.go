@@ -37,8 +37,13 @@ func TestRestore(t *testing.T) {
 		t.Error("the reconciler may form an empty cluster")
 	}
 	values["shards"] = 2
-	if after, err := decode(t, values); err != nil || !reflect.DeepEqual(after.nodes(), before.nodes()) {
-		t.Errorf("scaling restarts the pods, or fails: %v", err)
+	values["restore"].(map[string]any)["partial"] = true
+	after, err := decode(t, values)
+	if err != nil || !reflect.DeepEqual(after.nodes(), before.nodes()) {
+		t.Fatalf("scaling restarts the pods, or fails: %v", err)
+	}
+	if got := after["ConfigMap db-restore"].(*core.ConfigMap).Data["CAIRN_RESTORE_PARTIAL"]; got != "true" {
+		t.Errorf("CAIRN_RESTORE_PARTIAL is %q, want true", got)
 	}
 	values["backup"] = map[string]any{"url": "s3://bucket/old/"}
 	if _, err := decode(t, values); err == nil || !strings.Contains(err.Error(), "new prefix") {

@@ -89,6 +89,7 @@ restore:
   credentials: "" # like backup.credentials, which is the default
   ttl: keep # or shift or none, as in "cairn restore"
   branch: "" # history IDs, separated by commas, if the backup has conflicts
+  partial: false # omit function libraries that conflict between shards, as --partial does
 
 # Serve metrics, and annotate the pods for Prometheus service discovery.
 metrics:

@@ -16,6 +16,7 @@ data:
   RESTORE_URL: {{ quote .Values.restore.url }}
   CAIRN_RESTORE_AT: {{ .Values.restore.at | default "" | quote }}
   CAIRN_RESTORE_BRANCH: {{ .Values.restore.branch | default "" | quote }}
+  CAIRN_RESTORE_PARTIAL: {{ .Values.restore.partial | default false | quote }}
   RESTORE_TTL: {{ .Values.restore.ttl | default "keep" | quote }}
   RESTORE_NODES: {{ join "," $nodes | quote }}
   RESTORE_PORT: {{ include "cairn.port" . | quote }}
