@@ -47,6 +47,13 @@ func (x *run) omitKey(name []byte, reason error) error {
 	return x.omit(fmt.Sprintf("key %.256q", name), reason, remedy)
 }
 
+// omitTruncated returns an error unless the query may disregard a truncated word or tag.
+func (x *run) omitTruncated(field int, term string) error {
+	f := &x.schema.Fields[field]
+	return x.omit(fmt.Sprintf("the end of the term %.32q... in the field %.128q", term, f.Name),
+		fmt.Errorf("it has %d bytes or more", f.MaxTermBytes()), "shorten the term, or search by prefix")
+}
+
 func hasShapeCondition(q *query.Query) (found bool) {
 	query.Walk(q.Root, func(n query.Node) bool {
 		_, isShape := n.(*query.Shape)

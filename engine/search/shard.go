@@ -175,6 +175,7 @@ func (x *run) config() plan.Config {
 	c := plan.Config{
 		Schema: x.schema, Query: x.parsed, Parts: x.parts, InKeys: x.q.InKeys, Scorer: x.scorer,
 		Vectors: x.storedVectors, Warm: x.warmVectors, SortValue: x.sortValue, Memory: &x.memory,
+		Truncated: x.omitTruncated,
 	}
 	if x.scorer == plan.Hamming {
 		c.Payload, c.StoredPayload = x.q.Payload, x.storedPayload

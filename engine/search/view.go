@@ -248,7 +248,7 @@ func (x *run) indexCurrent(ctx context.Context, names [][]byte) (current segment
 			changed = append(changed, name)
 		}
 		needed := d != nil
-		if needed && x.parsed != nil && exceeds(unfilteredShare) {
+		if needed && x.parsed != nil && exceeds(unfilteredShare) && !x.parsed.Undecided(d) {
 			if needed, err = plan.Evaluate(ctx, x.parsed, d, &x.memory); err != nil {
 				return current, nil, err
 			}

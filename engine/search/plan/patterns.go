@@ -80,12 +80,25 @@ func (m *Matches) eachTerm(p *part, q *query.Pattern, field int, fn func(term st
 		if !strings.HasPrefix(term, q.Prefix) {
 			return
 		}
-		if q.Match(term) {
+		if q.Undecided(term) {
+			postings := terms.Postings()
+			if postings == nil || !m.skipTruncated(p, field, term, postings.Count()) {
+				return
+			}
+		} else if q.Match(term) {
 			if postings := terms.Postings(); postings == nil || !fn(term, postings) {
 				return
 			}
 		}
 	}
+}
+
+// skipTruncated reports whether the query may continue without a truncated term.
+func (m *Matches) skipTruncated(p *part, field int, term string, docs int) bool {
+	if m.c.Truncated != nil && m.hasLive(p, &list{field: field, term: strings.Clone(term), count: docs}) {
+		m.fail(m.c.Truncated(field, term))
+	}
+	return m.err == nil
 }
 
 // advance moves to the next term that skipper, which may be nil, does not rule out.

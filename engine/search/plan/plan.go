@@ -43,6 +43,10 @@ type Config struct {
 	// SortValue, if set, returns the whole value of a field whose sort key may be truncated.
 	SortValue func(key []byte, field int) (expr.Value, error)
 
+	// Truncated, if set, is called if the result depends on the missing part of a truncated term of
+	// a field. Unless it returns an error, the term is skipped.
+	Truncated func(field int, term string) error
+
 	// Payload is compared with the payload of each match, if Scorer is Hamming. StoredPayload
 	// returns that of a key, and may return nil if its length differs.
 	Payload       []byte

@@ -138,7 +138,9 @@ type Pattern struct {
 	Fuzzy  *text.Fuzzy            // if set, it accepts every term that Match accepts
 	Weight float64
 
-	label string // for Explain
+	label       string // for Explain
+	reach       reach
+	truncatedAt int // see schema.Field.MaxTermBytes
 }
 
 // Range matches if the field has a number in [Min, Max]. Min may exceed Max.

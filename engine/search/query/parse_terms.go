@@ -115,6 +115,7 @@ func (p *parser) newTerm(fields []int, texts ...string) Node {
 	if len(fields) == 0 {
 		return &None{}
 	}
+	p.checkLength(fields, texts[0])
 	if !p.schema.Fields[fields[0]].CaseSensitive {
 		for _, t := range text.SigmaVariants(texts[0]) {
 			if !slices.Contains(texts, t) {
@@ -150,6 +151,9 @@ func (p *parser) expanded(fields []int, word string) Node {
 		return p.newTerm(fields, word)
 	}
 	synonyms := p.synonymsOf(word)
+	for _, synonym := range synonyms {
+		p.checkLength(fields, synonym)
+	}
 	plain := append([]string{word}, synonyms...)
 	stemmed := p.selectFields(fields, func(f *schema.Field) bool { return !f.NoStem })
 	if len(stemmed) == 0 {
@@ -227,7 +231,7 @@ func (p *parser) adjacent(words []Node) Node {
 	return p.combine(words, func(c []Node) Node { return &And{Children: c, InOrder: true, Weight: 1, phrase: true} })
 }
 
-func (p *parser) newPattern(fields []int, prefix, label string, match func(string) bool) Node {
+func (p *parser) newPattern(fields []int, prefix, label string, r reach, match func(string) bool) Node {
 	p.countNodes(1)
 	p.count(&p.patterns, 1, MaxPatterns, "prefix, suffix, wildcard and fuzzy terms")
 	if len(fields) == 0 {
@@ -238,10 +242,14 @@ func (p *parser) newPattern(fields []int, prefix, label string, match func(strin
 		match = func(term string) bool { return exact(term) || slices.ContainsFunc(text.SigmaVariants(term), exact) }
 		prefix = text.BeforeFinalSigma(prefix)
 	}
-	hasStems := p.schema.Fields[fields[0]].Type == schema.Text
-	return &Pattern{Fields: fields, Prefix: prefix, Weight: 1, label: label, Match: func(term string) bool {
-		return term != "" && (!hasStems || !strings.HasPrefix(term, schema.StemPrefix)) && match(term)
-	}}
+	f := &p.schema.Fields[fields[0]]
+	hasStems := f.Type == schema.Text
+	return &Pattern{
+		Fields: fields, Prefix: prefix, Weight: 1, label: label, reach: r, truncatedAt: f.MaxTermBytes(),
+		Match: func(term string) bool {
+			return term != "" && (!hasStems || !strings.HasPrefix(term, schema.StemPrefix)) && match(term)
+		},
+	}
 }
 
 // affix returns the node for a word with a leading star, a trailing star or both.
@@ -256,13 +264,14 @@ func (p *parser) affix(fields []int, word string, leading, trailing bool) Node {
 }
 
 func (p *parser) newAffix(fields []int, word string, leading, trailing bool) Node {
+	p.checkLength(fields, word)
 	switch {
 	case !leading:
-		return p.newPattern(fields, word, "PREFIX{"+word+"*}", func(t string) bool { return strings.HasPrefix(t, word) })
+		return p.newPattern(fields, word, "PREFIX{"+word+"*}", reachStart, func(t string) bool { return strings.HasPrefix(t, word) })
 	case !trailing:
-		return p.newPattern(fields, "", "SUFFIX{*"+word+"}", func(t string) bool { return strings.HasSuffix(t, word) })
+		return p.newPattern(fields, "", "SUFFIX{*"+word+"}", reachEnd, func(t string) bool { return strings.HasSuffix(t, word) })
 	}
-	return p.newPattern(fields, "", "INFIX{*"+word+"*}", func(t string) bool { return strings.Contains(t, word) })
+	return p.newPattern(fields, "", "INFIX{*"+word+"*}", reachFirstMatch, func(t string) bool { return strings.Contains(t, word) })
 }
 
 func (p *parser) fuzzy(sc scope) Node {
@@ -281,8 +290,9 @@ func (p *parser) fuzzy(sc scope) Node {
 }
 
 func (p *parser) newFuzzy(fields []int, word string, distance int) Node {
+	p.checkLength(fields, word)
 	fuzzy := text.NewFuzzy(word, distance)
-	n := p.newPattern(fields, "", "FUZZY{"+word+"}", fuzzy.Match)
+	n := p.newPattern(fields, "", "FUZZY{"+word+"}", reachStart, fuzzy.Match)
 	if pattern, ok := n.(*Pattern); ok && !text.HasSigma(word) { // newPattern adds variants
 		pattern.Fuzzy = &fuzzy
 	}
@@ -309,7 +319,7 @@ func (p *parser) wildcard(fields []int, fold bool) Node {
 
 func (p *parser) newWildcard(fields []int, pattern string) Node {
 	w := text.NewWildcard(pattern)
-	return p.newPattern(fields, w.Prefix(), "WILDCARD{"+pattern+"}", w.Match)
+	return p.newPattern(fields, w.Prefix(), "WILDCARD{"+pattern+"}", wildcardReach(pattern, w), w.Match)
 }
 
 // parameterName returns the name if all of raw is a reference to a parameter.
@@ -349,6 +359,7 @@ func (p *parser) tag(f *schema.Field, fields []int) Node {
 		tag = p.bareTag()
 	}
 	trailing := p.take("*")
+	p.checkLength(fields, tag) // lower case can be shorter
 	build := func(tag string) Node {
 		if tag = string(f.AppendTag(nil, []byte(tag))); leading || trailing {
 			return p.affix(fields, tag, leading, trailing)

@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"slices"
 	"sync"
+	"unicode/utf8"
 
 	"github.com/zeebo/xxh3"
 
@@ -191,11 +192,21 @@ func (a *analyzer) addTags(p []byte) {
 
 // AppendTag appends the term under which the TAG field f indexes tag.
 func (f *Field) AppendTag(dst, tag []byte) []byte {
-	tag = tag[:min(len(tag), MaxTagBytes)]
 	if f.CaseSensitive {
-		return append(dst, tag...)
+		return append(dst, tag[:min(len(tag), MaxTagBytes)]...)
 	}
-	return text.AppendLower(dst, tag)
+	// Lower case can be shorter, and a truncated term must be recognizable by its length.
+	end := len(dst) + MaxTagBytes
+	dst = text.AppendLower(dst, tag[:min(len(tag), utf8.UTFMax*MaxTagBytes)])
+	return dst[:min(len(dst), end)]
+}
+
+// MaxTermBytes returns the length to which the terms of a TEXT or TAG field are truncated.
+func (f *Field) MaxTermBytes() int {
+	if f.Type == Tag {
+		return MaxTagBytes
+	}
+	return text.MaxWordBytes
 }
 
 // finishTerms returns the terms of the field in order.

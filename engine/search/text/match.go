@@ -98,6 +98,9 @@ func (w Wildcard) Prefix() string {
 	return string(prefix)
 }
 
+// EndsWithStar reports whether the pattern also matches every continuation of a match.
+func (w Wildcard) EndsWithStar() bool { return len(w.items) > 0 && w.items[len(w.items)-1] == anyRun }
+
 // Match reports whether the pattern matches all of term. Only the last * is ever retried, so the
 // time is at most the product of both lengths.
 func (w Wildcard) Match(term string) bool {
