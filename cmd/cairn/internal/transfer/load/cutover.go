@@ -102,6 +102,10 @@ func (s *Session) tolerateWrites() error {
 	if time.Since(s.writingSince) < s.timeout {
 		return nil
 	}
+	if s.noCounters && s.lastWrite.Load() == s.lastDeletion.Load() {
+		return s.Loss.Check(loss.Partial, "the source is still deleting keys, and the target lacks the deletions after the cutover "+
+			"(grant the source's user +info if the cause is expiry or eviction)")
+	}
 	return s.Loss.Check(loss.Partial, "the source is still receiving writes, and the target lacks those after the cutover")
 }
 

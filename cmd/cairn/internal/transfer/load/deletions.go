@@ -10,7 +10,7 @@ import (
 )
 
 // A source replicates expiry and eviction as deletions. Its counters distinguish them from the
-// deletions of clients.
+// deletions of clients. If the counters cannot be read, every deletion may be a client's.
 
 // deletionCommands are the commands that expiry and eviction cause.
 var deletionCommands = []string{"DEL", "UNLINK", "HDEL", "SREM"}
@@ -36,8 +36,9 @@ func (s *Session) drain(ctx context.Context) error {
 	if s.deletionMark = nil; err == nil {
 		s.deletionMark = &deletionMark{before, received}
 	}
+	s.noCounters = errors.Is(err, errNoCounters)
 	deleted := s.lastDeletion.Load()
-	if deleted == nil || errors.Is(err, errNoCounters) {
+	if deleted == nil {
 		return nil
 	}
 	if previous != nil {

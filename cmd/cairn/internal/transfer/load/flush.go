@@ -22,7 +22,7 @@ import (
 //
 // Some commands cannot be emulated like that: a flush in a pipe, which is read only once, a FLUSHDB
 // after keys have moved between databases, a flush in a file with scripts, whose keys are unknown,
-// and SWAPDB. They run as written if the target had no keys in their databases.
+// and SWAPDB. They run as written if the target had no keys or indexes in their databases.
 
 // flushScope is what a flush deletes: a database, a slot, or with neither everything.
 type flushScope struct{ db, slot int }
@@ -302,17 +302,23 @@ func confine(records Records, reopen func() Records, left *LeftOut) Records {
 			p = new(flushPlan)
 		}
 		if p.scripted && len(p.last) > 0 && !left.skipsScripts {
-			if p.executeAll(); left.hasIndexes != nil && left.hasIndexes() {
-				return left.Loss.Check(loss.Replace, "the input's flush cannot be confined in a file with scripts, and may drop the target's search indexes")
-			}
+			p.executeAll()
+		}
+		var indexes []indexdef.Definition // listed before the input can create any
+		if mayExecute := reopen == nil || len(p.executed) > 0; mayExecute && left.indexes != nil {
+			indexes = left.indexes()
 		}
 		atStart := sync.OnceValue(left.Occupied)
 		occupied := func(db int) bool { return atStart()(db) }
 		guard := func(name string, db int) error {
-			if !occupied(db) {
-				return nil
+			if occupied(db) {
+				return left.Loss.Check(loss.Replace, "the input's %s would also affect keys that the target already has", name)
 			}
-			return left.Loss.Check(loss.Replace, "the input's %s would also affect keys that the target already has", name)
+			flushesSlots := name == "CLUSTER" || name == "TRIMSLOTS" // which keeps indexes
+			if !flushesSlots && slices.ContainsFunc(indexes, func(d indexdef.Definition) bool { return db == allDatabases || db == d.DB }) {
+				return left.Loss.Check(loss.Replace, "the input's %s would also affect search indexes that the target already has", name)
+			}
+			return nil
 		}
 		for db, name := range p.executed {
 			if err := guard(name, db); err != nil {
@@ -339,9 +345,11 @@ func (l *Loader) describeTarget() {
 	if l.Input != nil {
 		l.Input.Occupied, l.Input.interrupted = l.occupiedDatabases, func() error { return context.Cause(l.ctx) }
 		l.Input.skipsScripts = l.Namespace != ""
-		l.Input.hasIndexes = func() bool {
-			all, _ := l.listIndexes() // it may be denied
-			return len(all) > 0
+		l.Input.indexes = func() (all []indexdef.Definition) {
+			if l.Namespace == "" { // a flush of a namespace deletes only keys
+				all, _ = l.listIndexes() // it may be denied
+			}
+			return all
 		}
 	}
 }

@@ -170,6 +170,25 @@ func TestFlushWithScripts(t *testing.T) {
 	expect(t, target, "FT._LIST", `*[$"own"]`)
 }
 
+func TestPipedFlushSparesIndexes(t *testing.T) {
+	testnode.Parallel(t)
+	target := testnode.StartCairn(t)
+	if err := loadLog(t, target, "FT.CREATE trial SCHEMA t TEXT; FLUSHALL; FT.CREATE own SCHEMA t TEXT", true, ""); err != nil {
+		t.Fatal(err)
+	}
+	for _, script := range []string{"FLUSHALL", "FLUSHDB"} {
+		wantError(t, loadLog(t, target, script, true, ""), "search indexes that the target already has; pass --replace")
+	}
+	if err := loadLog(t, target, "SELECT 1; FLUSHDB", true, ""); err != nil {
+		t.Fatal(err)
+	}
+	expect(t, target, "FT._LIST", `*[$"own"]`)
+	if err := loadLog(t, target, "FLUSHALL", true, loss.Replace); err != nil {
+		t.Fatal(err)
+	}
+	expect(t, target, "FT._LIST", `*[]`)
+}
+
 func TestFlushClearsDestinations(t *testing.T) {
 	testnode.Parallel(t)
 	target := testnode.StartCairn(t)

@@ -33,6 +33,7 @@ type Session struct {
 	lastDeletion atomic.Pointer[time.Time]
 	deletions    atomic.Int64
 	deletionMark *deletionMark // of the previous drain, if it could read the source's counters
+	noCounters   bool          // the source denied them to the previous drain
 	// writingSince is when the cutover first noticed that the source is still being written to.
 	writingSince time.Time
 

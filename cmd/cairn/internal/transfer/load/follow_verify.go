@@ -16,8 +16,8 @@ import (
 
 // A live migration compares all keys while the application is running, and from then on those that
 // change, so that little is left for the cutover. A key becomes pending when the replication stream
-// names it, or the target reports a write to it. An event that can change keys without naming them
-// repeats the comparison of all keys.
+// names it, or either side reports a write to it. An event that can change keys without naming
+// them repeats the comparison of all keys.
 
 const passInterval = time.Second
 
@@ -30,10 +30,11 @@ type liveVerifier struct {
 	// outdated is set by an event after which all keys must be compared again.
 	outdated atomic.Bool
 
-	mu        sync.Mutex // held during a pass, and by the cutover
-	watch     targetWatch
-	unwatched bool   // the target does not report its changes
-	basis     string // the result of currentBasis before the last complete compareAll
+	mu          sync.Mutex // held during a pass, and by the cutover
+	watch       keyWatch   // of the target
+	sourceWatch keyWatch   // for the writes that scripts exclude from replication
+	unwatched   bool       // the target does not report its changes
+	basis       string     // the result of currentBasis before the last complete compareAll
 }
 
 func newLiveVerifier(s *Session) *liveVerifier {
@@ -42,13 +43,22 @@ func newLiveVerifier(s *Session) *liveVerifier {
 	v.watch.namespace = s.Namespace
 	v.watch.changed = func(name string) { v.pending.add(name, keyState{}) }
 	v.watch.changedAll = func() { v.outdated.Store(true) }
+	v.watch.prepare = func(conn *wire.Conn) error {
+		_ = markImport(conn) // only Cairn supports it
+		return nil
+	}
+	v.sourceWatch = keyWatch{prepare: subscribe, changed: v.sourceWrote, changedAll: v.watch.changedAll}
 	return v
+}
+
+func (v *liveVerifier) sourceWrote(name string) {
+	v.pending.add(name, keyState{Fresh: true, Sourced: true})
 }
 
 // observe records a command of the replication stream, before it is applied.
 func (v *liveVerifier) observe(args []string) {
 	for _, i := range keysOf(args) {
-		v.pending.add(args[i], keyState{Fresh: true, Sourced: true})
+		v.sourceWrote(args[i])
 	}
 }
 
@@ -58,6 +68,7 @@ func (v *liveVerifier) keepUp(ctx context.Context) error {
 		v.mu.Lock()
 		defer v.mu.Unlock()
 		v.watch.stop()
+		v.sourceWatch.stop()
 	}()
 	reported := ""
 	for pause := time.Duration(0); wake.Sleep(ctx, pause) == nil; {
@@ -87,6 +98,9 @@ func (v *liveVerifier) advance(ctx context.Context, kind passKind) (outcome, err
 	if err == nil {
 		err = v.watch.sync(ctx)
 	}
+	if err == nil {
+		err = v.sourceWatch.sync(ctx)
+	}
 	if err != nil {
 		return outcome{}, err
 	}
@@ -109,15 +123,22 @@ func (v *liveVerifier) advance(ctx context.Context, kind passKind) (outcome, err
 }
 
 func (v *liveVerifier) compareAfresh(ctx context.Context, targets []string) error {
+	var sources []string
 	for _, f := range v.session.followers {
 		f.compared.Store(nil)
+		sources = append(sources, f.link.state().addr)
 	}
 	v.compared.Store(0)
 	v.watch.stop()
+	v.sourceWatch.stop()
 	v.outdated.Store(false)
+	// If the source denies tracking, its stream still names the keys of all replicated writes.
+	if err := v.sourceWatch.start(ctx, v.Source, sources); err != nil && !wire.IsReply(err, "") {
+		return fmt.Errorf("failed to track the source's writes: %w", err)
+	}
 	err := v.watch.start(ctx, v.Target, targets)
 	if errors.Is(err, errUnwatchable) && !v.unwatched {
-		v.Log("the cutover will compare all keys again, because %v", err)
+		v.Log("the cutover will compare all keys again, because the target %v", err)
 	}
 	if v.unwatched = errors.Is(err, errUnwatchable); err != nil && !v.unwatched {
 		return err

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/cli/loss"
@@ -167,6 +168,8 @@ func (m *testMigration) scan(t *testing.T) error {
 type gate struct {
 	net.Listener
 	closed sync.RWMutex // locked to delay
+	// onAccept, if set, is called before a new connection is relayed.
+	onAccept atomic.Pointer[func()]
 }
 
 func newGate(t *testing.T, server *testnode.Node) *gate {
@@ -191,6 +194,9 @@ func newGate(t *testing.T, server *testnode.Node) *gate {
 
 func (g *gate) relay(client net.Conn, addr string) {
 	defer client.Close()
+	if hook := g.onAccept.Load(); hook != nil {
+		(*hook)()
+	}
 	server, err := net.Dial("tcp", addr)
 	if err != nil {
 		return

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/cli/loss"
+	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/indexdef"
 	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/textfile"
 )
 
@@ -34,8 +35,8 @@ type LeftOut struct {
 	// Occupied, if set, reports in which databases the target has keys; allDatabases stands for
 	// any. It is called before the first record. Without it, flushes run as written.
 	Occupied func() func(db int) bool
-	// hasIndexes, if set, reports whether the target has search indexes.
-	hasIndexes   func() bool
+	// indexes, if set, returns the search indexes that a flush can drop on the target.
+	indexes      func() []indexdef.Definition
 	skipsScripts bool // the load leaves out EVAL and FCALL
 	// interrupted, if set, returns an error once the load has been canceled.
 	interrupted func() error

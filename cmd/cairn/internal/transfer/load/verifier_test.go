@@ -5,7 +5,6 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -114,37 +113,47 @@ func TestUnreportedTargetChanges(t *testing.T) {
 	wantError(t, s.Cutover(), "does not match")
 }
 
-// keepWriting repeats a command until the test ends or stop is called.
-func keepWriting(t *testing.T, n *testnode.Node, command ...string) (stop func()) {
-	var stopped atomic.Bool
-	var wg sync.WaitGroup
-	wg.Go(func() {
-		for tick := time.Tick(2 * time.Millisecond); !stopped.Load(); <-tick {
+// keepWriting returns an address of n at which each new connection first runs a command, until stop
+// is called. A cutover connects for each drain, so each finds a write, whatever the timing.
+func keepWriting(t *testing.T, n *testnode.Node, command ...string) (addr string, stop func()) {
+	g := newGate(t, n)
+	var mu sync.Mutex
+	stopped := false
+	g.onAccept.Store(new(func() {
+		mu.Lock()
+		defer mu.Unlock()
+		if !stopped {
 			_, _ = n.Do(command...)
 		}
-	})
+	}))
 	stop = func() {
-		stopped.Store(true)
-		wg.Wait()
+		mu.Lock()
+		defer mu.Unlock()
+		stopped = true
 	}
 	t.Cleanup(stop)
-	return stop
+	return g.Addr().String(), stop
+}
+
+// cutoverWithoutGrace runs a cutover whose time for stopping the clients has already passed.
+func cutoverWithoutGrace(s *Session) error {
+	s.writingSince = time.Now().Add(-s.timeout)
+	return s.Cutover()
 }
 
 func TestCutoverWhileSourceIsWritten(t *testing.T) {
 	testnode.Parallel(t)
 	source, target := startRedis(t), testnode.StartCairn(t)
-	stop := keepWriting(t, source, "INCR", "counter")
-	s := migration(t, source.Addr(), target).live(t)
-	s.timeout = 2 * time.Second
-	wantError(t, s.Cutover(), "still receiving writes, and the target lacks those after the cutover; pass --partial")
+	addr, stop := keepWriting(t, source, "INCR", "counter")
+	s := migration(t, addr, target).live(t)
+	wantError(t, cutoverWithoutGrace(s), "still receiving writes, and the target lacks those after the cutover; pass --partial")
 
-	m := migration(t, source.Addr(), target)
+	m := migration(t, addr, target)
 	m.accept(loss.Partial)
 	cutover(t, m.live(t))
 	m.awaitLog(t, "accepted with --partial")
 
-	m = migration(t, source.Addr(), target)
+	m = migration(t, addr, target)
 	s = m.live(t)
 	done := make(chan error, 1)
 	go func() { done <- s.Cutover() }()
@@ -156,15 +165,23 @@ func TestCutoverWhileSourceIsWritten(t *testing.T) {
 	expect(t, target, "GET counter", run(t, source, "GET counter").String())
 }
 
+func TestCutoverCopiesUnreplicatedWrites(t *testing.T) {
+	testnode.Parallel(t)
+	source, target := startRedis(t), testnode.StartCairn(t)
+	run(t, source, "MSET changed 1 deleted 1")
+	s := migration(t, source.Addr(), target).live(t)
+	run(t, source, "EVAL redis.set_repl(redis.REPL_NONE);redis.call('MSET','changed',2,'added',2);redis.call('DEL','deleted') 0")
+	cutover(t, s)
+	expect(t, target, "MGET changed added deleted", `*[$"2" $"2" $null]`)
+}
+
 func TestCutoverWhileSourceDeletes(t *testing.T) {
 	testnode.Parallel(t)
 	source, target := startRedis(t), testnode.StartCairn(t)
-	run(t, source, strings.Replace(populate, "5000", "20000", 1))
-	s := migration(t, source.Addr(), target).live(t)
-	s.timeout = 2 * time.Second
-	stop := keepWriting(t, source, "EVAL", "redis.call('DEL', redis.call('RANDOMKEY'))", "0")
-	poll.Until(t, "a key is deleted", func() bool { return run(t, target, "DBSIZE").Int() < 20000 })
-	wantError(t, s.Cutover(), "still receiving writes")
+	run(t, source, populate, "ACL SETUSER blind on >pw ~* +@all -info")
+	addr, stop := keepWriting(t, source, "EVAL", "redis.call('DEL', redis.call('RANDOMKEY'))", "0")
+	wantError(t, cutoverWithoutGrace(migration(t, addr, target).live(t)), "still receiving writes")
+	wantError(t, cutoverWithoutGrace(migration(t, "blind:pw@"+addr, target).live(t)), "+info")
 	stop()
 
 	run(t, source, "FLUSHALL", "EVAL for\ti=1,3000\tdo\tredis.call('SET','k'..i,i,'PX',i*20)\tend 0")

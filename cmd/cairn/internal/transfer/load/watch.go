@@ -11,9 +11,12 @@ import (
 	"github.com/cairndb/cairn/server/wire"
 )
 
-// targetWatch reports the keys that change on the target, through the invalidations of client-side
-// caching. Without it, a write by another client would undo a comparison unnoticed.
-type targetWatch struct {
+// keyWatch reports the keys that change on one side, through the invalidations of client-side
+// caching. Without it, a write that is not in the replication stream would undo a comparison
+// unnoticed.
+type keyWatch struct {
+	// prepare exempts a connection, which uses RESP3, from the server's idle timeout.
+	prepare   func(*wire.Conn) error
 	namespace remote.Namespace
 	changed   func(name string)
 	// changedAll is called if any key may have changed: after a flush or a lost connection.
@@ -28,23 +31,32 @@ type watchedNode struct {
 	pongs chan struct{} // closed when the connection has ended
 }
 
-var errUnwatchable = errors.New("the target does not report changes")
+var errUnwatchable = errors.New("does not report changes")
+
+// subscribe is keyWatch.prepare for a source. The output buffer limit of subscribers also protects
+// the source's memory if this process stalls.
+func subscribe(conn *wire.Conn) error {
+	_, err := conn.Must("SUBSCRIBE", "__redis__:invalidate")
+	return err
+}
 
 // start replaces the watched nodes.
-func (w *targetWatch) start(ctx context.Context, target wire.Endpoint, addrs []string) error {
+func (w *keyWatch) start(ctx context.Context, side wire.Endpoint, addrs []string) error {
 	w.stop()
 	track := []string{"CLIENT", "TRACKING", "ON", "BCAST"}
 	if w.namespace != "" {
 		track = append(track, "PREFIX", string(w.namespace))
 	}
 	for _, addr := range addrs {
-		conn, err := target.Dial(ctx, addr)
+		conn, err := side.Dial(ctx, addr)
 		if err != nil {
 			return err
 		}
 		detach := conn.CloseOnDone(ctx)
-		_ = markImport(conn) // only to exempt the connection from the idle timeout
 		if _, err = conn.Must("HELLO", "3"); err == nil {
+			err = w.prepare(conn)
+		}
+		if err == nil {
 			_, err = conn.Must(track...)
 		}
 		if detach(); err != nil {
@@ -60,7 +72,7 @@ func (w *targetWatch) start(ctx context.Context, target wire.Endpoint, addrs []s
 	return nil
 }
 
-func (w *targetWatch) receive(n *watchedNode) {
+func (w *keyWatch) receive(n *watchedNode) {
 	defer close(n.pongs)
 	defer w.changedAll()
 	for {
@@ -79,8 +91,8 @@ func (w *targetWatch) receive(n *watchedNode) {
 	}
 }
 
-// sync waits until the changes that the target has acknowledged so far have been reported.
-func (w *targetWatch) sync(ctx context.Context) error {
+// sync waits until the changes that the servers have acknowledged so far have been reported.
+func (w *keyWatch) sync(ctx context.Context) error {
 	for _, n := range w.nodes {
 		if send(n.conn, "PING") != nil {
 			_ = n.conn.Close()
@@ -98,7 +110,7 @@ func (w *targetWatch) sync(ctx context.Context) error {
 	return nil
 }
 
-func (w *targetWatch) stop() {
+func (w *keyWatch) stop() {
 	for _, n := range w.nodes {
 		_ = n.conn.Close()
 	}
