@@ -351,7 +351,8 @@ func (a *admission) pollStall() (stalled, busy bool) {
 }
 
 // updateCompactionLoad records the load that determines the pace of compactions. Compactions are
-// not paced in a store that fits in the record cache, because they finish quickly there.
+// not paced in a store that fits in the record cache, because they finish quickly there, except
+// for those of a purge.
 func (a *admission) updateCompactionLoad(m *pebble.Metrics) {
 	s := a.s
 	load := compaction.Load{
@@ -364,7 +365,7 @@ func (a *admission) updateCompactionLoad(m *pebble.Metrics) {
 		Flushing:   m.Flush.NumInProgress > 0,
 		Reclaiming: s.db.RewritesOverdue(m),
 	}
-	if s.ExceedsCache() {
+	if s.ExceedsCache() || s.purger.running.Load() > 0 {
 		load.MaxDepth = s.o.L0Sublevels / 2
 	}
 	a.load.Store(&load)

@@ -46,7 +46,8 @@
 // node are applied by replica*.go, and slots are transferred by slot*.go. format.go raises the data
 // format when a key needs it. metadata.go stores the function libraries and the search catalog, and
 // indexer.go and observer.go serve search. offline.go and build.go work on a store that is not
-// open. meter.go, fold.go and removal.go bound the memory of a transaction.
+// open. meter.go, fold.go and removal.go bound the memory of a transaction. purge*.go erase deleted
+// data from the files.
 //
 // The background workers are:
 //
@@ -64,7 +65,7 @@
 //     churn an ordered index, and skip known runs of tombstones in larger collections.
 //   - writeset holds a transaction's writes, and counters the exact counts of keys and bytes.
 //   - lsm opens and tunes Pebble, on the file system of storefs and with the scheduler of
-//     compaction. tables and diskio read Pebble's files directly.
+//     compaction. tables and diskio read Pebble's files directly, and erase purges them.
 //   - datadir manages the layout, version and lock of the data directory, and diskspace monitors
 //     its volume.
 //   - logrecord, slotbatch and dbtable encode log records, slots in transit and the database table.

@@ -50,11 +50,14 @@ func (t *Txn) ExpiryNow() int64 {
 	return t.Now()
 }
 
+// deferred reports whether PauseExpire or SuspendExpiry is in effect.
+func (e *expiries) deferred(now int64) bool { return e.suspended.Load() || e.paused.Load() > now }
+
 // stopped reports whether background deletion is disabled. If a slot is locked after
 // SetActiveExpire, PauseExpire or SuspendExpiry has disabled it, the expirer deletes no more keys
 // from that slot.
-func (e *expiries) stopped(now int64) bool {
-	return e.off.Load() || e.suspended.Load() || e.paused.Load() > now
+func (e *expirer) stopped(now int64) bool {
+	return !e.purging && e.s.expiries.off.Load() || e.s.expiries.deferred(now)
 }
 
 const (
@@ -102,6 +105,8 @@ type expirer struct {
 	s     *Store
 	t     *Txn
 	slots slotPart
+	// purging is set for the expirer of a purge, which overrides SetActiveExpire.
+	purging bool
 	// exact marks the slots whose index has no live entry before the earliest time in expiries.
 	// That range holds only the tombstones of entries that this process has deleted. There may be
 	// many, so the expirer seeks past them.
@@ -207,7 +212,7 @@ func (e *expirer) mayExpire(slot uint16) bool {
 	if at == 0 {
 		return false
 	}
-	if now := s.nowMillis(); at >= now || s.expiries.stopped(now) {
+	if now := s.nowMillis(); at >= now || e.stopped(now) {
 		return false
 	}
 	if s.stopping() {
@@ -225,7 +230,7 @@ func (e *expirer) batch(slot uint16, from []byte, fromStart bool) (next []byte, 
 	}
 	for warm := false; ; warm = true {
 		e.t.Lock([]uint16{slot}, true)
-		if e.s.slots[slot].importing != nil || e.s.expiries.stopped(e.t.Now()) {
+		if e.s.slots[slot].importing != nil || e.stopped(e.t.Now()) {
 			e.t.Discard()
 			return nil, nil
 		}

@@ -60,7 +60,7 @@ func (e *expirer) findGroup(slots []uint16) {
 	}
 	trees.Prefetch(ids[:len(slots)])
 	for i, slot := range slots {
-		if !trees.Resident(ids[i]) || !t.TryLock(slot, true) || s.slots[slot].importing != nil || s.expiries.stopped(t.Now()) {
+		if !trees.Resident(ids[i]) || !t.TryLock(slot, true) || s.slots[slot].importing != nil || e.stopped(t.Now()) {
 			continue
 		}
 		from := len(e.due)

@@ -99,6 +99,7 @@ type Store struct {
 	hooks     hooks
 	admission admission
 	dropper   logDropper
+	purger    purger
 
 	// closeMu is held shared by reads that hold no slot lock, so that Close waits for them.
 	closeMu sync.RWMutex
@@ -173,6 +174,7 @@ func newStore(dir string, o Options) *Store {
 	s.limiter.s, s.limiter.wake = s, make(chan struct{}, 1)
 	s.reads.waited = make(chan struct{}, 1)
 	s.dropper.init(s)
+	s.purger.turn = make(chan struct{}, 1)
 	s.admission.space.Init(s.dir, o.Logger, o.FreeSpaceReserve)
 	s.packing.Store(&o.Packing)
 	s.derived.SetLimit(s.records.Limit() / derivedShare)
@@ -223,6 +225,7 @@ func (s *Store) open() (err error) {
 		return err
 	}
 	s.lostCounters = s.counters.LossesLocked() > 0
+	s.loadPurgeState()
 	if s.o.ReadOnly {
 		return nil
 	}
@@ -334,6 +337,7 @@ func (s *Store) close(persist func() error) error {
 	}
 	close(s.stop)
 	s.workers.Go(s.damage.Close)
+	s.workers.Go(s.purger.awaitCalls)
 	s.awaitWorkers()
 	s.world.Lock()
 	defer s.world.Unlock()

@@ -313,8 +313,23 @@ func (l *Log) retryReserve() error {
 func (l *Log) prepareNext() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	active := l.active()
-	if l.next != nil || l.preparing || int64(l.end.Load()-active.start) <= active.reserved/2 || time.Now().Before(l.nextTry) {
+	if active := l.active(); int64(l.end.Load()-active.start) > active.reserved/2 {
+		l.prepareLocked()
+	}
+}
+
+// PrepareSegment preallocates the next segment now, so that appends need not wait for that in a
+// following Seal. For the server.
+func (l *Log) PrepareSegment() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.appendErr() == nil {
+		l.prepareLocked()
+	}
+}
+
+func (l *Log) prepareLocked() {
+	if l.next != nil || l.preparing || time.Now().Before(l.nextTry) {
 		return
 	}
 	l.preparing = true

@@ -121,9 +121,26 @@ func (g *grant) CumulativeStats(stats pebble.CompactionGrantHandleStats) {
 	g.workTime += slice
 	speed := float64(stats.CumWriteBytes) / g.workTime.Seconds()
 	c.speed.Store(math.Float64bits(speed))
+	g.pause(slice, speed)
+}
+
+// NewPacer returns a function that paces its caller like a compaction. It is for work that Pebble
+// does not report, such as a blob file rewrite.
+func (c *Scheduler) NewPacer() func() {
+	g := &grant{scheduler: c, since: time.Now()}
+	return func() {
+		if slice := time.Since(g.since); slice >= 2*timeslice.Short {
+			g.pause(slice, 0)
+		}
+	}
+}
+
+// pause ends a time slice.
+func (g *grant) pause(slice time.Duration, speed float64) {
+	c := g.scheduler
 	if load := c.load(); load.Activity != g.activity {
 		g.activity = load.Activity
-		idle := max(float64(c.count())/load.Share(speed, c.limit)-1, 0)
+		idle := max(float64(max(c.count(), 1))/load.Share(speed, c.limit)-1, 0)
 		time.Sleep(time.Duration(idle * float64(min(slice, maxPacedWork))))
 	}
 	g.since = time.Now()

@@ -62,20 +62,15 @@ func (d *DB) Rewrite(ctx context.Context, f File) error {
 // touch writes a key's current state again, because a compaction rewrites a table only if another
 // one overlaps it. next is the key's immediate successor.
 func (d *DB) touch(key, next []byte) error {
-	d.applyMu.Lock()
-	defer d.applyMu.Unlock()
-	b := d.NewBatch()
-	defer func() { _ = b.Close() }()
-	value, err := d.GetCopy(key)
-	if value != nil {
-		err = b.Set(key, value, nil)
-	} else if err == nil { // a table's bound need not be a valid point key
-		err = b.DeleteRange(key, next, nil)
-	}
-	if err != nil {
+	return d.writeExclusively(func(b *pebble.Batch) error {
+		value, err := d.GetCopy(key)
+		if value != nil {
+			err = b.Set(key, value, nil)
+		} else if err == nil { // a table's bound need not be a valid point key
+			err = b.DeleteRange(key, next, nil)
+		}
 		return err
-	}
-	return d.apply(b)
+	})
 }
 
 var errExcised = errors.New("engine: the read was interrupted by the removal of damaged data; try again")

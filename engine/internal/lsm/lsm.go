@@ -15,6 +15,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/cairndb/cairn/engine/internal/compaction"
+	"github.com/cairndb/cairn/engine/internal/erase"
 	"github.com/cairndb/cairn/engine/internal/storeerr"
 	"github.com/cairndb/cairn/engine/internal/storefs"
 	"github.com/cairndb/cairn/engine/internal/tables"
@@ -73,7 +74,10 @@ type DB struct {
 	flushed  chan struct{}
 	flatten  chan struct{} // see FlattenIfNeeded
 
-	applyMu   sync.RWMutex  // held exclusively by touch, and shared by all other writes
+	eraser    erase.Eraser
+	scheduler atomic.Pointer[compaction.Scheduler]
+
+	applyMu   sync.RWMutex  // held by writeExclusively, and shared by all other writes
 	excisions atomic.Uint64 // see Snapshot
 
 	smallVolume        bool // see Partitions
@@ -167,7 +171,8 @@ func (d *DB) CompactionLoad() compaction.Load {
 	needsSpace := d.lowSpace() || d.nearLimit.Load()
 	deferred := !needsSpace && load.Depth < d.o.L0Sublevels/2 && wake.Nanos() < d.deferredUntil.Load()
 	load.Paused = deferred || d.compactionsPaused()
-	load.Reclaiming = load.Reclaiming || needsSpace || d.pacingSuspended.Load()
+	// The sweeper suspends pacing to get its turn, which would never come during an erasure.
+	load.Reclaiming = load.Reclaiming || needsSpace || d.pacingSuspended.Load() && !d.eraser.Running()
 	return load
 }
 

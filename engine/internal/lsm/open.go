@@ -34,7 +34,7 @@ func Open(o Options) (*DB, error) {
 	}
 	d.fs = storefs.New(disk, storefs.Options{
 		Log: o.Log, Ballast: o.Ballast, Lagging: o.Lagging, Failure: o.Failure, OnCorrupt: d.noteCorrupt,
-		Dir: o.Dir, OnReadError: o.OnReadError, Unlogged: o.Log == nil && !o.ReadOnly,
+		Dir: o.Dir, OnReadError: o.OnReadError, Unlogged: o.Log == nil && !o.ReadOnly, RewritePacer: d.rewritePacer,
 	})
 	err := d.inspect()
 	if err == nil {
@@ -94,11 +94,13 @@ func (d *DB) pebbleOptions() *pebble.Options {
 	po.MaxOpenFiles = d.o.pebbleFiles()
 	po.DisableAutomaticCompactions = d.o.ReadOnly
 	po.DisableTableStats = d.o.ReadOnly // only compactions need them
-	po.Experimental.CompactionScheduler = compaction.NewScheduler(d.o.Compactions, d.CompactionLoad)
+	d.scheduler.Store(compaction.NewScheduler(d.o.Compactions, d.CompactionLoad))
+	po.Experimental.CompactionScheduler = d.scheduler.Load()
 	po.Experimental.ValueSeparationPolicy = d.valueSeparationPolicy
 	po.Experimental.SpanPolicyFunc = d.spanPolicy
 	// A queued excision that hits a bad block would make every later flush fail.
 	po.Experimental.DisableIngestAsFlushable = func() bool { return true }
+	d.eraser.Attach(po)
 	return po
 }
 

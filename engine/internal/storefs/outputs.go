@@ -29,11 +29,14 @@ func (fs *FS) output(name string, f vfs.File, c vfs.DiskWriteCategory) vfs.File 
 	}
 	switch {
 	case strings.HasSuffix(name, BlobSuffix):
-		if c == rewriteCategory {
+		out := &blobOutput{guardedFile: guarded(), rewrite: c == rewriteCategory}
+		if out.rewrite {
 			ends := make(chan struct{})
-			fs.rewritten.Store(&ends)
+			if fs.rewritten.Store(&ends); fs.o.RewritePacer != nil {
+				out.pace = fs.o.RewritePacer()
+			}
 		}
-		return &blobOutput{guardedFile: guarded(), rewrite: c == rewriteCategory}
+		return out
 	case strings.HasSuffix(name, TableSuffix):
 		return &tableOutput{guardedFile: guarded(), before: fs.blobsFailed.Load()}
 	}
@@ -44,10 +47,14 @@ func (fs *FS) output(name string, f vfs.File, c vfs.DiskWriteCategory) vfs.File 
 type blobOutput struct {
 	guardedFile
 	rewrite bool
+	pace    func() // may be nil
 	err     error
 }
 
 func (f *blobOutput) Write(p []byte) (int, error) {
+	if f.pace != nil {
+		f.pace()
+	}
 	if f.err == nil {
 		_, f.err = f.guardedFile.Write(p)
 	}

@@ -45,6 +45,9 @@ type Options struct {
 	Ballast string
 	// Lagging is passed to timeslice.New for flushes and compactions.
 	Lagging *atomic.Bool
+	// RewritePacer, if not nil, is called at the start of a blob file rewrite. Unless it returns
+	// nil, its result is called before each write.
+	RewritePacer func() (pace func())
 	// Failure makes every write fail once it is set.
 	Failure *storeerr.Failure
 	// OnCorrupt is called for a corrupt blob file. It may be nil.

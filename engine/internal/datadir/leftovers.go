@@ -1,0 +1,48 @@
+package datadir
+
+import (
+	"errors"
+	iofs "io/fs"
+	"slices"
+	"strings"
+)
+
+// SpillDir holds the temporary files of queries. They are unlinked as soon as they are open.
+const SpillDir = "spill"
+
+// Checkpoints returns the paths of the checkpoints.
+func (d Dir) Checkpoints() ([]string, error) { return d.entries(CheckpointDir) }
+
+// Staged returns the paths that hold the files of an unfinished full sync or repair.
+func (d Dir) Staged() (paths []string) {
+	for _, name := range []string{NewStoreDir, NewLogDir, NewSlotsFile, RepairFile} {
+		if d.has(name) {
+			paths = append(paths, d.Join(name))
+		}
+	}
+	return paths
+}
+
+// Leftovers returns the paths of the copies of data that the store never reads: the segments that
+// log repairs have preserved, the files of a replaced store, and temporary files.
+func (d Dir) Leftovers() ([]string, error) {
+	names, err := d.FS.List(d.Path)
+	names = slices.DeleteFunc(names, func(name string) bool { return name != OldStoreDir && !strings.HasPrefix(name, DamagedLogPrefix) })
+	paths, spillErr := d.entries(SpillDir)
+	for _, name := range names {
+		paths = append(paths, d.Join(name))
+	}
+	return paths, errors.Join(err, spillErr)
+}
+
+// entries returns the paths in a subdirectory, which need not exist.
+func (d Dir) entries(name string) ([]string, error) {
+	paths, err := d.FS.List(d.Join(name))
+	if errors.Is(err, iofs.ErrNotExist) {
+		return nil, nil
+	}
+	for i := range paths {
+		paths[i] = d.FS.PathJoin(d.Join(name), paths[i])
+	}
+	return paths, err
+}
