@@ -11,8 +11,8 @@ import (
 )
 
 // Reclaim deletes, through the log, what is logically gone but still stored: expired keys and
-// fields, flushed databases, remains of deleted data in live values (Options.Remains), and dead
-// sub-keys. It returns the log offset after those deletions, for PurgeTo. A follower gets
+// fields, flushed databases and dead sub-keys.
+// It returns the log offset after those deletions, for PurgeTo. A follower gets
 // ErrReplica. It waits for running slot imports, and while expiry is paused or suspended.
 func (s *Store) Reclaim(ctx context.Context, progress func(PurgeProgress)) (Offset, error) {
 	err := s.runPurge(ctx, progress, func(p *purge) error {

@@ -1,6 +1,6 @@
 // Package erasetest searches the files of a data directory for markers, to test erasure. It reads
 // the bytes of each file, and also decodes the keys and values of Pebble's tables and blob files,
-// including the obsolete ones.
+// including the obsolete ones. The package is not a stable API.
 package erasetest
 
 import (

@@ -49,6 +49,8 @@ var ranks = map[string]int{
 	"engine/internal/datadir":       10,
 	"engine/internal/storefs":       20,
 	"engine/internal/compaction":    20,
+	"engine/internal/erase":         21,
+	"engine/erasetest":              120, // shared by tests
 	"engine/internal/lsm":           22,
 	"engine/internal/arena":         10,
 	"engine/internal/derived":       10,
