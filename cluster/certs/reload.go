@@ -16,6 +16,7 @@ const checkInterval = time.Second
 // Reloader keeps a value that is derived from certificate files up to date. It checks the files
 // when the value is used, so it needs no goroutine, and it keeps the last good value while they are
 // incomplete or inconsistent, as they are between the writes of a certificate and its key.
+// A certificate that is expired or not yet valid never replaces a valid one.
 type Reloader[T any] struct {
 	// Name identifies the user of the certificates in the log.
 	Name string
@@ -29,6 +30,7 @@ type Reloader[T any] struct {
 	loaded  bool
 	files   Files
 	digest  [sha256.Size]byte // of the files from which value was loaded
+	inUse   requirements      // likewise
 	checked time.Time
 	err     error // of the last check
 }
@@ -43,7 +45,12 @@ func (r *Reloader[T]) Reload(f Files) error {
 func (r *Reloader[T]) load(f Files) error {
 	digest := f.digest() // before loading, so that a concurrent write is noticed next time
 	value, err := r.Load(f)
+	next := f.requirements()
 	if err == nil {
+		err = r.inUse.checkReplacement(next, time.Now())
+	}
+	if err == nil {
+		r.inUse = next
 		r.value, r.loaded, r.files, r.digest, r.checked, r.err = value, true, f, digest, time.Now(), nil
 	}
 	return err

@@ -87,15 +87,7 @@ func (a Access) urlTLS(host string) (*tls.Config, error) {
 	if a.Cert == "" || a.Key == "" {
 		return nil, errors.New("--cert and --cert-key must be given together")
 	}
-	// The files are read for each connection, because a migration can outlast a certificate.
-	certFile, keyFile := a.Cert, a.Key
-	conf.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
-		cert, err := tls.LoadX509KeyPair(certFile, keyFile)
-		if err != nil {
-			return nil, fmt.Errorf("--cert and --cert-key: %w", err)
-		}
-		return &cert, nil
-	}
+	conf.GetClientCertificate = (&clientCert{certFile: a.Cert, keyFile: a.Key}).get
 	_, err := conf.GetClientCertificate(nil)
 	return conf, err
 }
