@@ -11,9 +11,10 @@ import (
 )
 
 // Reclaim deletes, through the log, what is logically gone but still stored: expired keys and
-// fields, flushed databases and dead sub-keys.
-// It returns the log offset after those deletions, for PurgeTo. A follower gets
-// ErrReplica. It waits for running slot imports, and while expiry is paused or suspended.
+// fields, flushed databases and dead sub-keys. It does not edit live values; see
+// docs/internals/erasure.md for what those may retain. It returns the log offset after the
+// deletions, for PurgeTo. A follower gets ErrReplica. It waits for running slot imports, and while
+// expiry is paused or suspended.
 func (s *Store) Reclaim(ctx context.Context, progress func(PurgeProgress)) (Offset, error) {
 	err := s.runPurge(ctx, progress, func(p *purge) error {
 		p.step = PurgeReclaim

@@ -382,3 +382,50 @@ func TestPurgeFailsWithCause(t *testing.T) {
 		})
 	}
 }
+
+func TestPurgeErasesDeadSubKeys(t *testing.T) {
+	pt := newPurgeTest(t)
+	for _, count := range []int{3, 2 * maxPointDeletes} {
+		k := key(pt.marker())
+		pt.must(pt.s.Update(func(tx *Txn) (err error) {
+			h := keys.Header{Type: keys.TypeHash, Encoding: keys.EncodingSpread, Count: uint64(count)}
+			h.ID, err = tx.NewID(k.Slot)
+			for i := 0; i < count && err == nil; i++ {
+				sub, value := []byte(pt.marker()), []byte(strings.Repeat(pt.marker(), 1+i%4))
+				h.Bytes += keys.SubBytes(sub, value)
+				err = tx.PutSub(k.Slot, h.ID, sub, value)
+			}
+			return errors.Join(err, tx.Put(k, h, nil))
+		}, k))
+		pt.compact()
+		pt.delete(string(k.Name))
+	}
+	erasetest.Require(t, pt.fs, "d", pt.gone...)
+	pt.purge()
+	pt.verify()
+}
+
+// With more than 64 MiB of values, a purge rewrites the blob files instead of copying the values.
+func TestPurgeRewritesBlobFiles(t *testing.T) {
+	pt := newPurgeTest(t, func(o *Options) {
+		o.MemTableBytes, o.LogSegmentBytes, o.LogBacklogBytes, o.Compression = 8<<20, 4<<20, 1, "none"
+	})
+	padding := strings.Repeat("x", 64<<10)
+	for i := range 1400 {
+		if name := fmt.Sprint("large", i); i%50 == 0 {
+			pt.put(pt.marker(), pt.marker()+padding, 0)
+		} else {
+			pt.live[name] = padding[i:]
+			pt.put(name, pt.live[name], 0)
+		}
+	}
+	pt.compact()
+	for i := 0; i < len(pt.gone); i += 2 {
+		pt.delete(pt.gone[i])
+	}
+	erasetest.Require(t, pt.fs, "d/store", pt.gone...)
+	if pt.purge(); !pt.s.db.FS().RewriteBegun() {
+		t.Error("wrong: no blob file was rewritten")
+	}
+	pt.verify()
+}

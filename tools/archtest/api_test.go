@@ -17,7 +17,7 @@ var stablePackages = []string{"engine", "engine/types", "engine/keys", "engine/l
 var unstablePackages = strings.Fields(`
 	cluster cluster/certs cluster/epoch cluster/epoch/epochtest cluster/gate cluster/gossip
 	cluster/migrate cluster/network cluster/network/simnet cluster/slotmap cmd/cairn/compare
-	engine/codec engine/fsutil engine/json engine/json/jsonpath engine/notice engine/rdb
+	engine/codec engine/erasetest engine/fsutil engine/json engine/json/jsonpath engine/notice engine/rdb
 	engine/search engine/search/aggregate engine/search/ann engine/search/expr engine/search/guard
 	engine/search/index engine/search/plan engine/search/query engine/search/resident
 	engine/search/schema engine/search/searchtest engine/search/segment engine/search/source
