@@ -14,6 +14,30 @@ type Line struct {
 // Load replaces all users with those defined in text. If text has an error, nothing changes. name
 // is the file name to use in errors.
 func (u *Users) Load(name, text string) ([]Change, error) {
+	with, err := u.parseFile(name, text)
+	if err != nil {
+		return nil, err
+	}
+	return u.replace(with), nil
+}
+
+// FileRemovesLogin reports whether an ACL file is valid, and loading it would let connections that
+// must authenticate now run commands without doing so.
+func (u *Users) FileRemovesLogin(text string) bool {
+	with, err := u.parseFile("", text)
+	if err != nil || u.Open() {
+		return false
+	}
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	r := with[Default]
+	if s := u.shared[Default]; s != nil && !s.localChange {
+		r = s.perms
+	}
+	return r != nil && r.On && r.NoPass
+}
+
+func (u *Users) parseFile(name, text string) (map[string]*Permissions, error) {
 	var lines []Line
 	var errs []string
 	addError := func(number int, format string, args ...any) {
@@ -35,7 +59,7 @@ func (u *Users) Load(name, text string) ([]Change, error) {
 	if len(errs) > 0 {
 		return nil, message(strings.Join(errs, "") + "WARNING: ACL errors detected, no change to the previously active ACL rules was performed")
 	}
-	return u.replace(with), nil
+	return with, nil
 }
 
 // LineError is an error in one line.

@@ -83,13 +83,17 @@ func (s *Store) applyPassword() {
 
 // LoadUsers returns the users for a configuration: those defined in the configuration or its ACL
 // file, the default user with the password from requirepass, and the cluster-wide users, which
-// override them. fs holds the data directory.
+// override them. It fails if requirepass is set and the default user needs no password. fs holds
+// the data directory.
 func LoadUsers(fs vfs.FS, conf *config.Config, table acl.Table) (*acl.Users, error) {
 	users, err := loadLocalUsers(conf, table)
 	if err != nil {
 		return nil, err
 	}
-	return users, loadShared(fs, conf, users)
+	if err := loadShared(fs, conf, users); err != nil {
+		return nil, err
+	}
+	return users, checkRequirePass(conf, users)
 }
 
 func loadLocalUsers(conf *config.Config, table acl.Table) (*acl.Users, error) {
@@ -105,7 +109,10 @@ func loadLocalUsers(conf *config.Config, table acl.Table) (*acl.Users, error) {
 			at.Err = errors.New("users cannot be defined both here and in an aclfile")
 			return nil, &at.FileError
 		}
-		_, err := loadACLFile(users, conf.ACLFile())
+		text, err := readACLFile(conf)
+		if err == nil {
+			_, err = users.Load(conf.ACLFile(), text)
+		}
 		return users, err
 	}
 	with, err := parseUsers(users, lines)
@@ -138,18 +145,26 @@ func parseUsers(users *acl.Users, lines []config.UserLine) (map[string]*acl.Perm
 	return nil, errs
 }
 
-// LoadACLFile replaces all users with those in the ACL file. If the file has an error, nothing
-// changes.
+// LoadACLFile replaces all users with those in the ACL file. If the file has an error, or would
+// remove the login that requirepass demands, nothing changes.
 func (s *Store) LoadACLFile() ([]acl.Change, error) {
-	return loadACLFile(s.o.Users, s.o.Config.ACLFile())
+	conf := s.o.Config
+	text, err := readACLFile(conf)
+	if err != nil {
+		return nil, err
+	}
+	if conf.RequirePass() != "" && s.o.Users.FileRemovesLogin(text) {
+		return nil, conflict(conf)
+	}
+	return s.o.Users.Load(conf.ACLFile(), text)
 }
 
-func loadACLFile(users *acl.Users, path string) ([]acl.Change, error) {
-	text, err := config.ReadFile(path)
+func readACLFile(conf *config.Config) (string, error) {
+	text, err := config.ReadFile(conf.ACLFile())
 	if err != nil {
-		return nil, fmt.Errorf("failed to read the ACL file: %w", err)
+		return "", fmt.Errorf("failed to read the ACL file: %w", err)
 	}
-	return users.Load(path, text)
+	return text, nil
 }
 
 // SaveACLFile writes the users to the ACL file.
