@@ -9,8 +9,8 @@ import (
 )
 
 // Stream kinds for Raft group traffic, requests within a shard, slot migration, pub/sub messages,
-// ACL users, search, SETSLOT marks, key-by-key migration, storage reports, log reports and
-// cluster-wide directives.
+// ACL users, search, SETSLOT marks, key-by-key migration, storage reports, log reports,
+// cluster-wide directives, shutdown notices and generated bus secrets.
 const (
 	kindGroup = gossip.FirstKind + iota
 	kindShard
@@ -24,6 +24,7 @@ const (
 	kindLogs
 	kindSettings
 	kindStop
+	kindSecrets
 )
 
 // BusPort returns the port of the cluster bus.

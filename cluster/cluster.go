@@ -9,6 +9,7 @@ import (
 
 	"github.com/cairndb/cairn/cluster/epoch"
 	"github.com/cairndb/cairn/cluster/gossip"
+	"github.com/cairndb/cairn/cluster/internal/admission"
 	"github.com/cairndb/cairn/cluster/internal/nodesconf"
 	"github.com/cairndb/cairn/cluster/internal/peers"
 	"github.com/cairndb/cairn/cluster/internal/role"
@@ -31,6 +32,7 @@ type Cluster struct {
 	lease *role.Lease
 
 	peers      *peers.Manager
+	admission  *admission.Keeper // nil if the bus has a configured secret or TLS
 	role       *role.Keeper
 	group      *groupClient
 	founder    *founder
@@ -60,7 +62,7 @@ func Start(o Options) (*Cluster, error) {
 		return nil, err
 	}
 	c := &Cluster{o: o, log: o.Logger, tasks: shared.NewTasks(), wakeup: make(chan struct{}, 1)}
-	if c.bus, err = gossip.Listen(o.busOptions()); err != nil {
+	if err := c.listen(); err != nil {
 		c.tasks.Stop()
 		return nil, errors.Join(err, store.Close())
 	}
@@ -71,6 +73,19 @@ func Start(o Options) (*Cluster, error) {
 		return nil, err
 	}
 	return c, nil
+}
+
+// listen opens the bus.
+func (c *Cluster) listen() (err error) {
+	if c.admission, err = loadAdmission(&c.o); err != nil {
+		return err
+	}
+	o := c.o.busOptions()
+	if c.admission != nil {
+		o.Generated = c.admission.Secrets()
+	}
+	c.bus, err = gossip.Listen(o)
+	return err
 }
 
 // restore builds the table from nodes.conf, and returns this node's previous bus address.
@@ -121,7 +136,7 @@ func (c *Cluster) assemble(formerAddr string) {
 	c.lease = role.NewLease(o.Clock)
 	c.peers = peers.New(peers.Options{
 		Table: c.table, Tasks: c.tasks, Bus: c.bus, Network: o.Network, FormerAddr: formerAddr,
-		Wake: c.wake, OnWithdraw: c.withdraw, Logger: c.log,
+		Wake: c.wake, OnWithdraw: c.withdraw, Guarded: c.guarded, Logger: c.log,
 	})
 	e := env{table: c.table, tasks: c.tasks, lease: c.lease, log: c.log}
 	c.group = &groupClient{env: e, channel: c.peers.Channel(kindGroup)}
@@ -167,6 +182,9 @@ func (c *Cluster) start(primary bool) error {
 	})
 	if err != nil {
 		return err
+	}
+	if c.admission != nil {
+		c.admission.Start(c.tasks, c.table, c.bus, c.peers.Channel(kindSecrets))
 	}
 	c.peers.Start()
 	c.marks.calls.Handle(c.marks.serve) // before kindShard; see peers.Manager.Calls

@@ -19,7 +19,13 @@ import (
 // cluster (CLUSTER MEET). It returns immediately and keeps trying in the background for one node
 // timeout.
 func (c *Cluster) Meet(ip string, port, busPort int) {
-	c.peers.Meet(ip, cmp.Or(busPort, port+topology.BusPortOffset))
+	c.MeetAfter(ip, cmp.Or(busPort, port+topology.BusPortOffset), func(context.Context) error { return nil })
+}
+
+// MeetAfter is like Meet, but calls prepare before each attempt, which needs it to succeed. After
+// the first call, the channel yields its error if that is an ErrNotAdmitted, and otherwise nil.
+func (c *Cluster) MeetAfter(ip string, busPort int, prepare func(context.Context) error) <-chan error {
+	return c.peers.Meet(ip, busPort, prepare)
 }
 
 // Replicate makes this node a replica of another one (CLUSTER REPLICATE), unless MayDiscardData
@@ -182,6 +188,9 @@ func (c *Cluster) Leave(hard bool, check func() error) (replica bool, err error)
 			c.peers.Reset()
 			return nil
 		})
+	}
+	if err == nil && c.admission != nil {
+		err = c.admission.Reset()
 	}
 	return replica, errors.Join(err, c.group.open(), c.peers.StartGossip())
 }

@@ -11,6 +11,7 @@
 //	internal/shared     guards the table with a lock, saves it, and publishes its views
 //	internal/peers      gossip, state exchanges, discovery, and streams between nodes
 //	internal/role       the lease check, role changes, and the in-sync set
+//	internal/admission  generates and shares a bus secret if none is configured
 //	groupClient         proposes to the Raft group and applies its tables (group.go)
 //	founder             forms the Raft group (founding.go)
 //	membership          moves this node into the right shard (membership.go)

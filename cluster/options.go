@@ -47,6 +47,9 @@ type Options struct {
 	GroupDir string
 	TLS      *gossip.TLS
 	Plain    bool
+	// Restricted reports whether clients need a password for full access. Without Secret and TLS,
+	// the node then generates a bus secret. It must not block. If nil, clients never need one.
+	Restricted func() bool
 	// Settings holds the options that can be changed at runtime with Cluster.Configure.
 	Settings Settings
 	// Directives, if not nil, must be as new as those of a quorum before this node gets a lease.
@@ -79,6 +82,9 @@ func withDefaults(o Options) Options {
 	}
 	if o.Now == nil {
 		o.Now = time.Now
+	}
+	if o.Restricted == nil {
+		o.Restricted = func() bool { return false }
 	}
 	if o.Network == nil {
 		o.Network = network.System{}

@@ -64,6 +64,9 @@ type BusOptions struct {
 	Secret string
 	TLS    *TLS
 	Plain  bool
+	// Generated, if not empty, is used as by SetSecrets in place of Secret. It may include OpenKey,
+	// so it does not count as protection.
+	Generated []string
 	// Network defaults to network.System. Tests may replace it.
 	Network network.Network
 	Logger  *slog.Logger
@@ -73,6 +76,7 @@ type BusOptions struct {
 type Bus struct {
 	o         BusOptions
 	keyring   atomic.Pointer[keyring]
+	noOpenKey atomic.Pointer[func() bool] // see RejectOpenKey
 	sockets   *sockets
 	former    atomic.Pointer[sockets] // see ListenOnFormerPort
 	releasing sync.Mutex
@@ -118,6 +122,9 @@ func Listen(o BusOptions) (*Bus, error) {
 	}
 	b := &Bus{o: o, handshakes: make(chan struct{}, maxHandshakes), local: sourceAddr(o.Bind)}
 	b.SetSecrets([]string{o.Secret})
+	if len(o.Generated) > 0 {
+		b.SetSecrets(o.Generated)
+	}
 	b.mu.conns = make(map[net.Conn]struct{})
 	b.ctx, b.cancel = context.WithCancel(context.Background())
 	socks, err := bind(o.Network, o.Bind, o.Port, o.TLS == nil)
@@ -303,6 +310,9 @@ func (b *Bus) handshakeAsServer(raw net.Conn) (net.Conn, Kind, error) {
 	if err != nil {
 		return nil, 0, err
 	}
+	if !b.accepts(s.key) {
+		return nil, 0, ErrHandshake
+	}
 	conn, err = b.protect(conn, kind, s, false)
 	_ = raw.SetDeadline(time.Time{})
 	return conn, kind, err
@@ -313,13 +323,24 @@ func (b *Bus) protect(conn net.Conn, kind Kind, s *session, client bool) (_ net.
 	if b.o.TLS != nil {
 		return conn, nil
 	}
-	if b.o.Secret != "" {
+	if !s.key.open {
 		conn, err = seal(conn, s, client)
+	} else if kind == KindState {
+		conn = openConn{conn}
 	}
 	if err == nil && kind == KindGossip {
 		conn = &envelopeConn{Conn: conn, key: s.key}
 	}
 	return conn, err
+}
+
+type openConn struct{ net.Conn }
+
+// Anonymous reports whether the peer of an accepted KindState connection has presented neither a
+// secret nor a certificate.
+func Anonymous(conn net.Conn) bool {
+	_, open := conn.(openConn)
+	return open
 }
 
 // Dial opens a connection of the given kind to the bus at addr.

@@ -36,17 +36,13 @@ func (k *key) wrap(header, message []byte) []byte {
 	return k.gossip.Seal(append(b, envelopeVersion), nil, message, header)
 }
 
-// unwrap returns the message in an envelope, or nil if none of the keys authenticates it.
-func unwrap(header, envelope []byte, keys ...*key) []byte {
+// unwrap returns the message in an envelope, or nil if the key does not authenticate it.
+func unwrap(header, envelope []byte, k *key) []byte {
 	if len(envelope) < envelopeOverhead || envelope[0] != envelopeVersion {
 		return nil
 	}
-	for _, k := range keys {
-		if message, err := k.gossip.Open(nil, nil, envelope[1:], header); err == nil {
-			return message
-		}
-	}
-	return nil
+	message, _ := k.gossip.Open(nil, nil, envelope[1:], header) // nil after an error
+	return message
 }
 
 // envelopeConn is a stream of memberlist, which writes each message with one call.

@@ -23,7 +23,7 @@ import (
 // bytes must never change.
 //
 // The server chooses the secret. So that it can choose one that both sides have, the client's nonce
-// is an offer, with a hint for each of the client's secrets and random bytes in unused positions:
+// is an offer, with hints for the client's newest secrets and random bytes in unused positions:
 //
 //	salt(16) 4 × HMAC-SHA256(secret, "offer" salt)[:4]
 //
@@ -38,6 +38,7 @@ const (
 	nonceSize     = 32
 	saltSize      = 16
 	hintSize      = 4
+	maxHints      = (nonceSize - saltSize) / hintSize
 	helloSize     = len(magic) + 2 + nonceSize
 	kindAt        = len(magic) + 1
 	challengeSize = nonceSize + sha256.Size
@@ -118,7 +119,7 @@ func (k *key) hint(offer []byte) []byte {
 
 func (r *keyring) offer() []byte {
 	offer := nonce()
-	for i, k := range r.keys {
+	for i, k := range r.keys[:min(len(r.keys), maxHints)] {
 		copy(offer[saltSize+i*hintSize:], k.hint(offer))
 	}
 	return offer

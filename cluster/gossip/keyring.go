@@ -7,8 +7,12 @@ import (
 	"sync"
 )
 
-// key holds the keys that are derived from one value of cluster-bus-secret.
+// OpenKey is the secret of a bus that has none. Connections that use it are not encrypted.
+const OpenKey = ""
+
+// key holds the keys that are derived from one secret.
 type key struct {
+	open      bool // the secret is OpenKey
 	handshake []byte
 	gossip    cipher.AEAD // see envelope.go
 }
@@ -31,14 +35,33 @@ type keyring struct {
 func newKeyring(history []string) *keyring {
 	r := new(keyring)
 	for _, s := range history {
-		r.keys = append(r.keys, &key{derive([]byte(s), "cairn bus 1"), envelopeCipher(derive([]byte(s), "cairn gossip 1"))})
+		r.keys = append(r.keys, &key{s == OpenKey, derive([]byte(s), "cairn bus 1"), envelopeCipher(derive([]byte(s), "cairn gossip 1"))})
 	}
 	return r
 }
 
-// SetSecrets replaces the secrets of a bus that was opened with one. history must hold one to four
-// non-empty secrets, newest first. Open connections are not affected.
+// SetSecrets replaces the secrets. history must hold at least one, newest first. Established
+// connections are not affected.
 func (b *Bus) SetSecrets(history []string) { b.keyring.Store(newKeyring(history)) }
+
+// RejectOpenKey makes the bus drop incoming connections and packets under OpenKey whenever reject
+// returns true. It must not block. This node can still dial with that key.
+func (b *Bus) RejectOpenKey(reject func() bool) { b.noOpenKey.Store(&reject) }
+
+func (b *Bus) accepts(k *key) bool {
+	reject := b.noOpenKey.Load()
+	return !k.open || reject == nil || !(*reject)()
+}
+
+// openPacket returns the message in a packet, or nil if no accepted key authenticates it.
+func (b *Bus) openPacket(packet []byte) []byte {
+	for _, k := range b.keyring.Load().keys {
+		if message := unwrap(nil, packet, k); message != nil && b.accepts(k) {
+			return message
+		}
+	}
+	return nil
+}
 
 // noteHandshake records the key that the peer at addr chose.
 func (r *keyring) noteHandshake(addr string, k *key) {

@@ -54,7 +54,7 @@ func (t *transport) acceptStream(conn net.Conn) {
 
 func (t *transport) acceptPacket(b []byte, from net.Addr) {
 	if t.bus.o.TLS == nil {
-		b = unwrap(nil, b, t.bus.keyring.Load().keys...)
+		b = t.bus.openPacket(b)
 	}
 	if len(b) == 0 {
 		return

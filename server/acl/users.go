@@ -67,6 +67,26 @@ func (u *Users) Open() bool {
 	return r.On && r.NoPass
 }
 
+// Restricted reports whether a client needs a login to get the generated secret of the cluster bus,
+// and with it full access.
+func (u *Users) Restricted() bool { return u.restricts(u.defaultUser.Permissions()) }
+
+// RestrictedClusterWide is like Restricted, for a node that has received the cluster-wide users.
+func (u *Users) RestrictedClusterWide() bool {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	s := u.shared[Default]
+	return s != nil && s.perms != nil && u.restricts(s.perms)
+}
+
+func (u *Users) restricts(r *Permissions) bool {
+	if open := r.On && r.NoPass; !open || r.all {
+		return !open
+	}
+	c, found := u.table.Find("cairn.bussecret")
+	return !found || !slices.ContainsFunc(r.selectors, func(s *selector) bool { return s.allCommands || s.has(c.Number) })
+}
+
 // Get returns the named user, or nil.
 func (u *Users) Get(name string) *User {
 	u.mu.Lock()

@@ -13,8 +13,12 @@ import (
 func (s *Session) User() *acl.User { return s.user }
 
 func (s *Session) setUser(user *acl.User) {
-	s.user, s.confined = user, s.confined && user.Name == s.user.Name
+	s.user, s.confined, s.password = user, s.confined && user.Name == s.user.Name, ""
 }
+
+// Login returns the session's login for CLUSTER MEET. It has a password only on a node that
+// generates its bus secret.
+func (s *Session) Login() node.Login { return node.Login{User: s.user.Name, Password: s.password} }
 
 // Authenticated reports whether the session may run commands that are not NoAuth.
 func (s *Session) Authenticated(n *node.Node) bool {
@@ -34,6 +38,9 @@ func (c *Ctx) Authenticate(name string, password []byte) bool {
 	before := c.user
 	c.setUser(user)
 	c.Authed = true
+	if cl := c.Node.Cluster; cl != nil && cl.GeneratesSecret() && !user.Permissions().NoPass {
+		c.password = string(password)
+	}
 	c.PublishState()
 	// Tracking broadcasts and subscriptions are subject to the new user's permissions.
 	if user != before {

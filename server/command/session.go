@@ -47,6 +47,7 @@ type Session struct {
 
 	table      *Table
 	user       *acl.User
+	password   string      // see Login
 	aclRequest acl.Request // reused for ACL checks of user
 	origin     string      // see Origin
 	confined   bool        // see Confine

@@ -60,7 +60,7 @@ func (c *Command) StaleError(n *node.Node) string {
 // --cluster del-node).
 func (c *Command) IgnoresStore() bool {
 	switch c.Name {
-	case "cluster|forget", "cluster|meet", "cluster|saveconfig", "cluster|setslot":
+	case "cairn.bussecret", "cluster|forget", "cluster|meet", "cluster|saveconfig", "cluster|setslot":
 		// On a replica, SETSLOT only confirms the current owner.
 		return true
 	}

@@ -98,6 +98,9 @@ func (n *Node) SetHost(host string) { n.opts.Host = host }
 // SetArgs replaces Options.Args for the next start.
 func (n *Node) SetArgs(args ...string) { n.opts.Args = args }
 
+// SetPassword changes Options.Password.
+func (n *Node) SetPassword(password string) { n.opts.Password = password }
+
 // SetProgram replaces the program for the next start, as an upgrade does.
 func (n *Node) SetProgram(path string) {
 	n.opts.Command = append([]string{path}, n.opts.Command[1:]...)

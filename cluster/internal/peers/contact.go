@@ -6,10 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/cairndb/cairn/cluster/gossip"
 	"github.com/cairndb/cairn/cluster/internal/topology"
 	"github.com/cairndb/cairn/cluster/slotmap"
-	"github.com/cairndb/cairn/engine/wake"
 )
 
 // These times are in milliseconds.
@@ -22,11 +20,7 @@ const (
 	introductionInterval = 1000
 )
 
-const (
-	maxContacts       = 8 // concurrent exchanges
-	meetRetryInterval = 250 * time.Millisecond
-	minMeetTime       = time.Second
-)
+const maxContacts = 8 // concurrent exchanges
 
 // attempts tracks this node's attempts to reach a peer or the seeds.
 type attempts struct {
@@ -217,26 +211,4 @@ func (c *contacts) finish(id slotmap.NodeID, addr, name string, err error) {
 	default:
 		c.log.Debug("cluster: failed to reach a node", "node", id, "addr", addr, "err", err)
 	}
-}
-
-// Meet joins this node and the node at a bus address, and all nodes known to either, into one
-// cluster. It returns immediately and keeps trying in the background for one node timeout.
-func (m *Manager) Meet(ip string, busPort int) {
-	addr, deadline := joinAddr(ip, busPort), time.Now().Add(max(m.nodeTimeout(), minMeetTime))
-	m.tasks.Go(func() {
-		for {
-			err := m.exchanger.exchangeWith(m.ctx, addr, flagMeet, "")
-			if err == nil || m.ctx.Err() != nil {
-				return
-			}
-			rejected := errors.Is(err, gossip.ErrHandshake) || errors.Is(err, topology.ErrForeign) || errors.Is(err, topology.ErrOldRelease)
-			if rejected || time.Now().After(deadline) {
-				m.log.Warn("cluster: CLUSTER MEET failed", "addr", addr, "err", err)
-				return
-			}
-			if wake.Sleep(m.ctx, meetRetryInterval) != nil {
-				return
-			}
-		}
-	})
 }

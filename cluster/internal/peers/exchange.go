@@ -29,6 +29,8 @@ import (
 // A caller from another cluster, or of a release that is too old, gets statusOther, which no
 // release takes for a successful MEET, and this node's own record, which shows the reason.
 //
+// On a guarded node, a MEET without a secret gets only statusOther, unless it is from a member.
+//
 // After a recovery, a node sends its own record to every unknown caller, so that a superseded node
 // learns of the recovery even if the survivors' addresses have changed.
 const (
@@ -51,6 +53,7 @@ var (
 	errUnknownToPeer = errors.New("the remote node does not know this node")
 	errUnknownPeer   = errors.New("this node does not know the remote node")
 
+	errNoSecret  = errors.New("the node does not have the bus secret")
 	errWithdrawn = errors.New("another process runs with this node's ID")
 )
 
@@ -58,6 +61,7 @@ var (
 type exchanger struct {
 	env
 	gossiper *gossiper
+	guarded  func() bool
 }
 
 // exchange exchanges states with the expected node at an address.
@@ -144,7 +148,7 @@ func (e *exchanger) serve(conn net.Conn) {
 	if err != nil {
 		return
 	}
-	answer, err := e.answer(request, conn.LocalAddr())
+	answer, err := e.answer(request, conn.LocalAddr(), gossip.Anonymous(conn) && e.guarded())
 	if err != nil {
 		e.log.Debug("cluster: malformed exchange", "peer", conn.RemoteAddr(), "err", err)
 		return
@@ -152,7 +156,8 @@ func (e *exchanger) serve(conn net.Conn) {
 	_ = WriteFrame(conn, answer)
 }
 
-func (e *exchanger) answer(request []byte, local net.Addr) ([]byte, error) {
+// answer returns the response to a request. membersOnly is set if the caller may not join.
+func (e *exchanger) answer(request []byte, local net.Addr, membersOnly bool) ([]byte, error) {
 	if len(request) < requestHead || request[0] != exchangeFormat {
 		return nil, topology.ErrMalformed
 	}
@@ -166,6 +171,11 @@ func (e *exchanger) answer(request []byte, local net.Addr) ([]byte, error) {
 	known := view.Node(s.Sender) != nil && s.Sender != view.Self().ID
 	switch {
 	case view.Withdrawn():
+		return []byte{statusOther}, nil
+	case meet && !known && membersOnly:
+		t := e.table.Lock()
+		defer e.table.Unlock()
+		e.gossiper.logRejection(t, "cluster: rejected a node; it can join only after a login", s.Sender, errNoSecret)
 		return []byte{statusOther}, nil
 	case anyMember && !known, !meet && !anyMember && expected != view.Self().ID:
 		if own := shared.Locked(e.table, (*topology.Table).OwnState); !known && own.Records[0].Generation > 0 {

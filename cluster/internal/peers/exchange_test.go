@@ -38,7 +38,7 @@ func FuzzAnswer(f *testing.F) {
 	f.Add(topology.AppendState(request(0), &topology.State{Sender: a}))
 	f.Add(topology.AppendState(request(flagMeet), state))
 	f.Fuzz(func(t *testing.T, request []byte) {
-		answer, err := offline(t).exchanger.answer(request, &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 1})
+		answer, err := offline(t).exchanger.answer(request, &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 1}, false)
 		if err != nil {
 			return
 		}

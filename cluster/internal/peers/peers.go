@@ -5,7 +5,8 @@
 //
 //	updates.go         runs gossip, announces records, and merges the gossiped ones
 //	exchange.go        exchanges full states with one node
-//	contact.go         schedules exchanges with unresponsive nodes, and implements CLUSTER MEET
+//	contact.go         schedules exchanges with unresponsive nodes
+//	meet.go            implements CLUSTER MEET
 //	discovery.go       finds nodes by host name and through the seeds
 //	anti_entropy.go    repairs lost updates
 //	survey.go          asks the peers whether the Raft group was recovered
@@ -44,7 +45,9 @@ type Options struct {
 	// OnWithdraw is called without locks, after gossip has stopped, if this process yields its node
 	// ID to another.
 	OnWithdraw func()
-	Logger     *slog.Logger
+	// Guarded reports whether a node needs a secret to join this one.
+	Guarded func() bool
+	Logger  *slog.Logger
 }
 
 // env holds the dependencies that all parts of the Manager share.
@@ -92,7 +95,7 @@ func New(o Options) *Manager {
 	e := env{table: o.Table, tasks: o.Tasks, ctx: o.Tasks.Context(), bus: o.Bus, log: o.Logger, wake: o.Wake}
 	m := &Manager{env: e}
 	m.gossiper = &gossiper{env: e, updates: newUpdateQueue()}
-	m.exchanger = &exchanger{env: e, gossiper: m.gossiper}
+	m.exchanger = &exchanger{env: e, gossiper: m.gossiper, guarded: o.Guarded}
 	m.discovery = &discovery{env: e, exchanger: m.exchanger, network: o.Network, former: o.FormerAddr}
 	m.contacts = &contacts{
 		env: e, gossiper: m.gossiper, exchanger: m.exchanger, discovery: m.discovery,

@@ -156,6 +156,13 @@ func (g *gossiper) mergeEncoded(b []byte) {
 // rejectionLogInterval limits the warnings about rejected nodes, because exchanges are retried.
 const rejectionLogInterval = time.Minute
 
+func (g *gossiper) logRejection(_ *topology.Table, event string, id slotmap.NodeID, err error) {
+	if now := g.table.Now(); now >= g.nextRejectionLog {
+		g.nextRejectionLog = now + rejectionLogInterval.Milliseconds()
+		g.log.Warn(event, "node", id, "err", err)
+	}
+}
+
 // merge merges a peer's state, unless it returns topology.ErrForeign or topology.ErrOldRelease. met
 // is set for CLUSTER MEET.
 func (g *gossiper) merge(s *topology.State, met bool) (err error) {
@@ -167,9 +174,8 @@ func (g *gossiper) merge(s *topology.State, met bool) (err error) {
 			}
 			event, updated = "cluster: rejected a node; it can join only after an upgrade", t.MergeSender(s, now)
 		}
-		if (met || t.Knows(s.Sender)) && now >= g.nextRejectionLog {
-			g.nextRejectionLog = now + rejectionLogInterval.Milliseconds()
-			g.log.Warn(event, "node", s.Sender, "err", err)
+		if met || t.Knows(s.Sender) {
+			g.logRejection(t, event, s.Sender, err)
 		}
 		return updated, len(updated) > 0
 	})

@@ -9,5 +9,5 @@ import (
 
 // Commands returns the rows of the family. The caller must not modify them.
 func Commands() []*command.Command {
-	return slices.Concat(clusterCommands, clusterScanCommands)
+	return slices.Concat(clusterCommands, clusterScanCommands, busCommands)
 }

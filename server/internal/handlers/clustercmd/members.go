@@ -6,6 +6,7 @@ import (
 	"net"
 
 	"github.com/cairndb/cairn/cluster"
+	"github.com/cairndb/cairn/cluster/epoch"
 	"github.com/cairndb/cairn/cluster/slotmap"
 	"github.com/cairndb/cairn/engine/types"
 	"github.com/cairndb/cairn/server/command"
@@ -62,8 +63,19 @@ func clusterMeet(c *command.Ctx) {
 		c.Out.Error(fmt.Sprintf("ERR Invalid node address specified: %s:%s", ip, c.Args[3]))
 		return
 	}
-	c.Node.Cluster.Meet(ip, int(ports[0]), int(ports[1]))
-	c.Out.OK()
+	verdict, stopping := c.Node.Meet(ip, int(ports[0]), int(ports[1]), c.Login()), c.Node.Cluster.WaitContext()
+	if verdict == nil || c.Txn != nil { // a transaction must not wait; the node logs a rejection
+		c.Out.OK()
+		return
+	}
+	awaitChange(c, func() error {
+		select {
+		case err := <-verdict:
+			return err
+		case <-stopping.Done():
+			return epoch.ErrClosed
+		}
+	})
 }
 
 func isPort(n int64) bool { return n > 0 && n <= 65535 }

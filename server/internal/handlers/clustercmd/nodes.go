@@ -58,6 +58,7 @@ func InfoFields(on *node.Node, field func(name string, value any)) {
 	directiveInfo(on, field)
 	GroupInfo(on, field)
 	sharedInfo(on, field)
+	busInfo(on, field)
 }
 
 func clusterNodes(c *command.Ctx) {

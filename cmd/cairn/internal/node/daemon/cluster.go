@@ -40,6 +40,7 @@ func (d *Daemon) openCluster() error {
 		Logger:   d.log,
 
 		Directives: conf,
+		Restricted: d.users.Restricted,
 
 		FS: d.env.FS, Network: d.env.Network, OpenRaftStore: d.env.OpenRaftStore, Clock: d.env.Clock, Now: d.env.Now, Boot: d.env.BootID,
 	})

@@ -231,6 +231,7 @@ func assess(answers []NodeState) *Report {
 	a.checkBackups()
 	a.checkCertificates()
 	a.checkSecretFiles()
+	a.noteOpenBus()
 	a.checkViews()
 	a.checkNodes()
 	a.checkUnserved()

@@ -1,6 +1,9 @@
 package admin
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
 // checkSecretFiles reports secret files that have no effect, and unfinished rotations.
 func (a *assessment) checkSecretFiles() {
@@ -15,6 +18,31 @@ func (a *assessment) checkSecretFiles() {
 	}
 	a.noteEarlier("earlier_passwords", "password")
 	a.noteEarlier("earlier_bus_secrets", "bus secret")
+}
+
+// noteOpenBus names the members that have not confirmed the generated bus secret, or give it to any
+// client. These are not warnings, because each step of a rolling restart needs a healthy cluster.
+func (a *assessment) noteOpenBus() {
+	var pending, nopass []string
+	var restricted bool
+	for _, n := range sortedByAddress(a.answers) {
+		if addrs := n.fields["cluster_bus_pending"]; addrs != "" {
+			pending = append(pending, strings.Split(addrs, ",")...)
+		}
+		if n.number("cluster_bus_nopass") > 0 {
+			nopass = append(nopass, n.Addr)
+		} else if state := n.fields["cluster_bus"]; state == "closing" || state == "closed" {
+			restricted = true
+		}
+	}
+	if restricted && len(nopass) > 0 {
+		a.Notes = append(a.Notes, "any node can join the cluster until these members need a password too: "+strings.Join(nopass, " "))
+	}
+	if len(pending) > 0 {
+		slices.Sort(pending)
+		a.Notes = append(a.Notes, "the cluster bus stays open until these members are upgraded and reachable, or removed: "+
+			strings.Join(slices.Compact(pending), " "))
+	}
 }
 
 // warnPasswordOverridden includes the remedy in the warning, because the usual next step of a
