@@ -123,6 +123,7 @@ var ranks = map[string]int{
 	"cluster/internal/shared":             74,
 	"cluster/internal/peers":              76,
 	"cluster/internal/role":               76,
+	"cluster/internal/admission":          78,
 	"cluster/internal/fixture":            76,
 	"cluster":                             80,
 	"server/internal/hotkeys":             20,
