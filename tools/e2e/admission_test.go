@@ -120,7 +120,7 @@ func runCairn(t *testing.T, args ...string) (string, error) {
 func awaitStatusNote(t *testing.T, n *testnode.Node, note string) {
 	t.Helper()
 	poll.Succeeds(t, time.Minute, func() error {
-		if out, _ := runCairn(t, "cluster", "status", n.Addr()); !strings.Contains(strings.Join(strings.Fields(out), " "), note) {
+		if out, _ := runCairn(t, "cluster", "status", "--user", "default", n.Addr()); !strings.Contains(strings.Join(strings.Fields(out), " "), note) {
 			return fmt.Errorf("the status lacks %q:\n%s", note, out)
 		}
 		return nil
