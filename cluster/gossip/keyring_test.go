@@ -26,7 +26,7 @@ func TestSecretsInCommon(t *testing.T) {
 			}
 			delivered := false
 			for _, k := range from.keyring.Load().packetKeys(addr(to)) {
-				delivered = delivered || unwrap(nil, k.wrap(nil, []byte("x")), to.keyring.Load().keys...) != nil
+				delivered = delivered || to.openPacket(k.wrap(nil, []byte("x"))) != nil
 			}
 			if want := strings.ContainsAny(ours, theirs); (err == nil) != want || delivered != want {
 				t.Errorf("%s to %s: stream error %v, packet delivered %t", ours, theirs, err, delivered)
