@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 
 	"github.com/cairndb/cairn/engine/internal/draw"
+	"github.com/cairndb/cairn/engine/internal/subtree"
 	"github.com/cairndb/cairn/engine/keys"
 )
 
@@ -29,7 +30,35 @@ func (t *Txn) SubSampler(slot uint16, id uint64, prefix []byte, count int64) *dr
 		})
 		return cmp.Or(err, walked)
 	}
-	return &draw.Sampler{Count: count, Walk: walk, ID: draw.ID{Slot: slot, Value: id}, Profiles: &t.s.profiles, Rand: draw.Rand}
+	pick := func() ([]byte, error) { return t.pickSub(subtree.ValueID{Slot: slot, ID: id}, prefix, count) }
+	return &draw.Sampler{
+		Count: count, Walk: walk, Pick: pick, ID: draw.ID{Slot: slot, Value: id}, Profiles: &t.s.profiles, Rand: draw.Rand,
+	}
+}
+
+// pickSub implements draw.Sampler.Pick for SubSampler. It returns nil unless the id is resident.
+func (t *Txn) pickSub(v subtree.ValueID, prefix []byte, count int64) (name []byte, err error) {
+	if err := t.lockForRead(v.Slot); err != nil || t.hidden(v.Slot) || !t.layersOf(v).Resident() {
+		return nil, err
+	}
+	r := SubRange{From: prefix}
+	if len(prefix) > 0 {
+		r.To = []byte{prefix[0] + 1}
+	}
+	t.iterSteps = 0
+	w, err := t.openSubIter(v, r, false)
+	if err != nil {
+		return nil, err
+	}
+	sub, ok := w.Pick(count, draw.Rand)
+	w.busy = false // no Pebble iterator is open
+	switch {
+	case !ok:
+		return nil, t.Err()
+	case len(sub) < len(prefix)+draw.HashLen:
+		return nil, errHashedSub
+	}
+	return sub[len(prefix)+draw.HashLen:], t.Err()
 }
 
 const (

@@ -2,6 +2,7 @@ package types
 
 import (
 	"bytes"
+	"fmt"
 	"testing"
 
 	"golang.org/x/sys/unix"
@@ -162,4 +163,28 @@ func BenchmarkStream(b *testing.B) {
 			r.timed(read(r, acknowledge))
 		})
 	}
+}
+
+// BenchmarkSetDraws pops and draws random members of a spread set.
+func BenchmarkSetDraws(b *testing.B) {
+	run := func(name string, size func(n int) int, fn func(s *Set) error) {
+		b.Run(name, func(b *testing.B) {
+			r, added := newBenchRunner(b), 0
+			set := func(fn func(s *Set) error) func() error {
+				return func() error {
+					s, err := OpenSet(r.t, r.k)
+					r.must(err)
+					return fn(&s)
+				}
+			}
+			r.run(size(b.N), set(func(s *Set) error {
+				added++
+				_, err := s.Add([][]byte{fmt.Appendf(nil, "member:%012d", added)})
+				return err
+			}))
+			r.timed(set(fn))
+		})
+	}
+	run("pop", func(n int) int { return 1000 + n }, func(s *Set) error { return s.Pop(1, func([]byte) {}) })
+	run("random", func(int) int { return 40_000 }, func(s *Set) error { _, err := s.Random(); return err })
 }

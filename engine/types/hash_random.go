@@ -90,7 +90,7 @@ func (h *Hash) liveSampler(live int64) *draw.Sampler {
 	if live == sampler.Count {
 		return sampler
 	}
-	sampler.Count = live
+	sampler.Count, sampler.Pick = live, nil // Pick would return expired fields
 	sampler.Walk = func(from, to uint64, fn func(uint32, []byte) bool) (err error) {
 		var f storedField
 		var r engine.SubRange

@@ -89,3 +89,44 @@ func TestDrawsAfterPopsInHashOrder(t *testing.T) {
 		t.Errorf("got no pop of %d members", len(counts))
 	}
 }
+
+// Draws see the additions and removals of their own transaction, which are not in the tree yet.
+func TestDrawsSeeUncommittedWrites(t *testing.T) {
+	t.Parallel()
+	const size, popped, draws = 700, 100, 60_000
+	s, k := openStore(t), key("k")
+	counts := map[string]int{}
+	for _, prefix := range []string{"committed", "own"} {
+		err := s.Update(func(tx *engine.Txn) error {
+			set, err := OpenSet(tx, k)
+			for i := 0; err == nil && set.Len() < size && (prefix == "own" || i < size-popped); i++ {
+				member := fmt.Append(nil, prefix, i)
+				counts[string(member)] = 0
+				_, err = set.Add([][]byte{member})
+			}
+			if prefix != "own" {
+				return err
+			}
+			for i := 0; err == nil && i < popped; i++ {
+				err = set.Pop(1, func(member []byte) { delete(counts, string(member)) })
+			}
+			for i := 0; err == nil && i < draws; i++ {
+				var member []byte
+				member, err = set.Random()
+				counts[string(member)]++
+			}
+			return err
+		}, k)
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	const left = size - popped
+	chi2, due := 0.0, float64(draws)/left
+	for _, n := range counts {
+		chi2 += math.Pow(float64(n)-due, 2) / due
+	}
+	if limit := left + 7*math.Sqrt(2*left); len(counts) != left || chi2 > limit {
+		t.Errorf("got %d members and χ² %.0f, want %d and at most %.0f", len(counts), chi2, left, limit)
+	}
+}

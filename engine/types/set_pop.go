@@ -127,6 +127,7 @@ func (s *Set) sampler() *draw.Sampler {
 	sampler := s.txn.SubSampler(s.key.Slot, s.rec.ID, nil, s.Len())
 	sampler.Uneven = s.position != 0
 	if s.numPrefetched > 0 {
+		sampler.Pick = nil // it would miss the prefetched members
 		sampler.Walk = func(from, to uint64, fn func(uint32, []byte) bool) error {
 			return s.walk(hashKeyOf(uint32(from)), func(sub []byte) bool {
 				hash := binary.BigEndian.Uint32(sub)

@@ -1,5 +1,5 @@
 // Package draw picks uniformly random elements from a collection that is ordered by a 32-bit hash
-// and has no index by rank.
+// and has no index by rank. A collection that is in memory offers a shortcut, Sampler.Pick.
 //
 // Taking the successor of a random hash would favor the elements that follow large gaps. Instead,
 // the hash space is divided into cells of about cellLoad elements, each with the same capacity of
@@ -56,6 +56,9 @@ type Sampler struct {
 	// Walk calls fn for the elements with a hash in [from, to), in hash order, until fn returns
 	// false. A name is valid during the call.
 	Walk func(from, to uint64, fn func(hash uint32, name []byte) bool) error
+	// Pick, if not nil, is a shortcut for the elements of Walk. It returns a uniformly random one, or
+	// nil. Whether it returns nil must not depend on the element. A name is valid until the next call.
+	Pick func() (name []byte, err error)
 	// Uneven is set if the hashes are likely to be uneven, so that a survey precedes the first draw.
 	Uneven bool
 	// ID identifies the collection among Profiles.
@@ -179,6 +182,16 @@ func scanError(walked error, d *Deck, incomplete bool) error {
 func (s *Sampler) One() ([]byte, error) {
 	if s.name == nil {
 		s.name = []byte{}
+	}
+	if s.Pick != nil {
+		name, err := s.Pick()
+		if err != nil {
+			return nil, err
+		}
+		if name != nil {
+			s.name = append(s.name[:0], name...)
+			return s.name, nil
+		}
 	}
 	if s.Count <= drawCost {
 		return s.byRank()
