@@ -221,6 +221,9 @@ func testScan(t *testing.T, f fixture) {
 	c := connect(t, f.addr)
 	c.play("RPUSH list x => 1; SCAN 0 => [0 [list]]; SCAN x => -ERR invalid cursor; SCAN 0 COUNT 0 => -ERR syntax error")
 	c.play("SCAN \x00 => [0 [list]]; SCAN 0\x00x => [0 [list]]; SCAN -+0 => -ERR invalid cursor")
+	for _, foreign := range []string{"2147483648", "4294967296", "18446744073709551615", "-2147483648"} {
+		c.play("SCAN " + foreign + " => -ERR invalid cursor")
+	}
 	fill(c, "k", 500)
 	for _, user := range []string{"default", "scanner"} {
 		c.play("AUTH " + user + " x => OK")

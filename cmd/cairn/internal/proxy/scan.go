@@ -52,11 +52,14 @@ func (s *session) scan(_ *route, args [][]byte) error {
 		digits = strings.TrimPrefix(text, "+")
 	}
 	cursor, err := strconv.ParseUint(digits, 10, 64)
-	if err != nil && text != "" {
+	// No scan returns a foreign cursor, so continuing from one could skip keys.
+	foreign := cursor >= keys.CursorEnd || negative && cursor > 1
+	if err != nil && text != "" || foreign {
 		return s.refuse(resp.ErrCursor)
 	}
 	sc := &scanner{cursor: cursor, count: 10, pattern: []byte("*")}
-	if !sc.parseOptions(args[2:]) || cursor >= keys.CursorEnd || negative && cursor > 0 { // no node returns keys
+	atEnd := negative && cursor == 1         // Redis 7 takes -1 for the last position
+	if !sc.parseOptions(args[2:]) || atEnd { // a node decides whether it is an error
 		return s.rewrite(args, func(value) { s.out.WriteString("*2\r\n$1\r\n0\r\n*0\r\n") })
 	}
 	prefix := s.limitScan(sc)
