@@ -31,7 +31,7 @@ type exportCmd struct {
 	At     string `placeholder:"TIME" help:"Export from the backup, as of this time or named backup."`
 	Rate   *int64 `placeholder:"KEYS" help:"Examine at most this many keys per second on each node; 0 for no limit (default: 1000000)."`
 
-	Indexes string `placeholder:"FILE" type:"path" help:"Also write the definitions of search indexes to this file, as commands for cairn load."`
+	Indexes string `placeholder:"FILE" type:"path" help:"Also write the definitions of search indexes to this file, as commands for cairn load. An export of all keys adds the spelling dictionaries and function libraries."`
 
 	Partial    bool `help:"Succeed even if matching keys are omitted, such as those that the user may not read or that a table cannot hold."`
 	NoSnapshot bool `help:"Scan the nodes instead of reading a snapshot. Each key is then as it was at some time during the export."`
@@ -47,6 +47,8 @@ func (exportCmd) Help() string {
 	return `Each key becomes one line, with its type, value, expiry and database; a large value continues over several lines. cairn load reads this back, as JSON Lines or CSV. CSV cells that a spreadsheet would run as formulas get a leading apostrophe, which cairn load removes.
 
 With --table, or in Parquet, each hash or JSON object becomes a row, with a column for each field. Expiry times, or matching keys of other types, make the export fail, unless you pass --partial. For exact values in programs such as DuckDB, write Parquet, or CSV with --verbatim.
+
+An export of all keys fails if there are search indexes, spelling dictionaries or function libraries, unless --indexes writes them to a second file.
 
 A live export is throttled, and reads a snapshot of all shards at one instant. It fails if the user may not read all matching keys. If the keys go to standard output, --json prints its summary to standard error.
 
@@ -125,6 +127,7 @@ func (c *exportCmd) options(out *output) (o export.Options, err error) {
 	if o.Table, err = c.tableOptions(o.Format, c.toTerminal(out)); err != nil {
 		return o, err
 	}
+	o.Entire = c.Match == "*" && o.Table == nil
 	switch {
 	case slices.ContainsFunc(c.DB, func(db int) bool { return db < 0 }):
 		return o, usageError("--db: a database number cannot be negative")
@@ -154,7 +157,7 @@ func (c *exportCmd) withIndexes(report *exportReport, exportKeys func() error) e
 			return err
 		}
 		report.delivered = true
-		_, err := io.WriteString(w, indexdef.Script(report.Definitions))
+		_, err := io.WriteString(w, report.Script())
 		return err
 	})
 }
@@ -255,7 +258,7 @@ func (c *exportCmd) printNotes(out *output, r *exportReport) {
 	case c.JSON:
 	case r.Table != nil:
 		notes = r.Table.Notes
-	case len(r.Indexes) > 0:
+	case len(r.Indexes) > 0 && c.Match != "*": // otherwise the omission is a reported loss
 		notes = append(notes, "the export has only keys; --indexes FILE also writes the search indexes "+indexdef.Names(r.Definitions))
 	}
 	for _, note := range notes {

@@ -156,8 +156,8 @@ func TestIndexesAreCopiedWithData(t *testing.T) {
 	cairn(t, exitOK, "load", "--follow", "redis://"+source.Addr(), "--scan", "--replace", "--addr", node.Addr())
 	check("after a scan of one node", node, 3)
 
-	mentions(t, cairn(t, exitOK, "export", node.Addr(), "-o", in("live.jsonl")), `the search indexes "docs", "json", "third" (database 3)`)
-	mentions(t, cairn(t, exitOK, "export", url, "--at", "first", "-o", in("first.csv")), `indexes "docs", "json"`+"\n")
+	mentions(t, cairn(t, exitFailure, "export", node.Addr(), "-o", in("live.jsonl")), `the search indexes "docs", "json", "third" (database 3)`)
+	mentions(t, cairn(t, exitOK, "export", url, "--at", "first", "--match", "?*", "-o", in("first.csv")), `indexes "docs", "json"`+"\n")
 
 	for _, c := range []struct {
 		from    []string

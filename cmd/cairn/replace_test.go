@@ -72,7 +72,7 @@ func (f *replaceFixture) expect(t *testing.T, want map[string]string) {
 
 func (f *replaceFixture) export(t *testing.T, name string) string {
 	path := filepath.Join(t.TempDir(), name)
-	cairn(t, exitOK, "export", f.node.Addr(), "-o", path)
+	cairn(t, exitOK, "export", f.node.Addr(), "-o", path, "--indexes", path+".txt")
 	return path
 }
 
@@ -225,7 +225,7 @@ func TestToolsWithRejectedCommands(t *testing.T) {
 	var path, name string
 	each(func(int) []string {
 		path = writeInput(t, "out.jsonl", "old")
-		return []string{"export", f.proxy.Addr, "-o", path}
+		return []string{"export", f.proxy.Addr, "--match", "?*", "-o", path}
 	}, func(succeeded bool) bool {
 		got, _ := os.ReadFile(path)
 		return succeeded && slices.Equal(got, complete) || !succeeded && string(got) == "old"

@@ -21,6 +21,12 @@ var surveyCommands = []*command.Command{{
 	Summary: "Examines keys in bounded steps. Used internally by cairn keys and cairn export.",
 	Sub: []*command.Command{
 		{
+			Name: "cairn.keys|definitions", Arity: 2, Flags: surveyFlags, Run: surveyDefinitions,
+			Group: "generic", Since: "1.0.0", Complexity: "O(N) where N is the size of all indexes' definitions and dictionaries", Categories: []string{"keyspace"},
+			Summary: "Reports whether the node has function libraries, and lists its spelling dictionaries.",
+			Tips:    []string{"nondeterministic_output"},
+		},
+		{
 			Name: "cairn.keys|scan", Arity: -4, Flags: surveyFlags, Run: surveyScan, ScanMemory: longScanMemory,
 			Group: "generic", Since: "1.0.0", Complexity: "O(N) where N is the count", Categories: []string{"keyspace"},
 			Summary: "Returns the name, type, expiry time and size of the keys between two SCAN cursors.",

@@ -35,6 +35,9 @@ type Options struct {
 	TempDir string
 	// Definitions requests complete Result.Definitions. The export fails if it cannot read them.
 	Definitions bool
+	// Entire means that the export stands for its databases, and not only for some keys. Without
+	// Definitions, it is then incomplete if there are indexes, dictionaries or function libraries.
+	Entire bool
 	// Rate limits the keys that a live export examines per second on each node. 0 selects
 	// keytool.DefaultRate, and a negative rate is unlimited.
 	Rate int64
@@ -75,6 +78,8 @@ type Result struct {
 	Omitted map[string]int64 `json:"omitted_keys,omitempty"`
 
 	firstOmitted string
+	libraries    []string // their code
+	dictionaries []dictionary
 }
 
 // Index names a search index.

@@ -43,10 +43,11 @@ func Live(ctx context.Context, e wire.Endpoint, o Options, out io.Writer) (Resul
 		return Result{}, err
 	}
 	return run(ctx, o, out, func(s *sink) error {
-		// Without Options.Definitions, the indexes only supply a note and the types of columns, so
-		// a failure to read them must not fail the export.
-		if err := remote.With(ctx, e.Dial, e.Addr, s.readIndexes); err != nil && s.Definitions {
-			return fmt.Errorf("reading the search indexes: %w", err)
+		if err := s.liveDefinitions(ctx, e); err != nil {
+			return err
+		}
+		if err := s.checkDefinitions(); err != nil {
+			return err
 		}
 		if o.Losses.Accepts(loss.NoSnapshot) {
 			return s.scan(ctx, client, s.emit)

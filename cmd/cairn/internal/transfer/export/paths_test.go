@@ -68,7 +68,10 @@ func TestEveryPathCarriesAllState(t *testing.T) {
 
 	loadExport := func(args ...string) func(*testing.T, *testnode.Node) {
 		return func(t *testing.T, to *testnode.Node) {
-			mustCairn(t, mustCairn(t, "", append([]string{"export", source.Addr()}, args...)...), "load", to.Addr())
+			script := filepath.Join(t.TempDir(), "definitions.txt")
+			records := mustCairn(t, "", append([]string{"export", source.Addr(), "--indexes", script}, args...)...)
+			mustCairn(t, "", "load", to.Addr(), script)
+			mustCairn(t, records, "load", to.Addr())
 		}
 	}
 	for name, path := range map[string]struct {
@@ -87,10 +90,10 @@ func TestEveryPathCarriesAllState(t *testing.T) {
 				do(t, to, "PEXPIREAT", key, do(t, source, "PEXPIRETIME", key).Text, "XX")
 			}
 		}},
-		"JSON Lines":    {copy: loadExport()},
-		"CSV":           {copy: loadExport("--format", "csv")},
-		"--no-snapshot": {copy: loadExport("--no-snapshot")},
-		"export --at":   {copy: loadExport("--at", "all")},
+		"JSON Lines":    {loadExport(), true},
+		"CSV":           {loadExport("--format", "csv"), true},
+		"--no-snapshot": {loadExport("--no-snapshot"), true},
+		"export --at":   {loadExport("--at", "all"), true},
 		"redis-cli --rdb": {func(t *testing.T, to *testnode.Node) {
 			file, err := download(t, source)
 			check(t, err)

@@ -155,7 +155,6 @@ func TestLiveExportIsASnapshot(t *testing.T) {
 	})
 }
 
-// TestSnapshotOfLargeValues exports values that are sent in parts, while they change.
 func TestSnapshotHasTheEmptyKey(t *testing.T) {
 	testnode.Parallel(t)
 	n := testnode.StartCairn(t)
@@ -166,6 +165,7 @@ func TestSnapshotHasTheEmptyKey(t *testing.T) {
 	}
 }
 
+// TestSnapshotOfLargeValues exports values that are sent in parts, while they change.
 func TestSnapshotOfLargeValues(t *testing.T) {
 	testnode.Parallel(t)
 	source, target := testnode.StartCairn(t, "--enable-debug-command", "yes"), testnode.StartCairn(t, "--enable-debug-command", "yes")

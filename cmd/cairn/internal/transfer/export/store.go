@@ -9,7 +9,6 @@ import (
 
 	"github.com/cairndb/cairn/cluster/slotmap"
 	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/export/record"
-	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/indexdef"
 	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/textfile"
 	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/engine/keys"
@@ -36,11 +35,14 @@ func Stores(ctx context.Context, shards []Shard, o Options, out io.Writer) (Resu
 
 func (s *sink) shards(ctx context.Context, shards []Shard) error {
 	for _, shard := range shards {
-		indexes, err := indexdef.FromStore(shard.Store)
-		if err != nil {
+		if err := s.storedDefinitions(shard.Store); err != nil {
 			return err
 		}
-		s.addIndexes(indexes)
+	}
+	if err := s.checkDefinitions(); err != nil {
+		return err
+	}
+	for _, shard := range shards {
 		for db := range shard.Store.Databases() {
 			if !s.hasDatabase(db) || shard.Store.DBCounts(shard.Store.DB(db)).Keys == 0 {
 				continue
