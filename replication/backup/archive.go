@@ -79,6 +79,7 @@ type archiver struct {
 	holding       *engine.Store   // the store whose log is held
 	hold          *engine.LogHold // nil if the log is not held
 	releaseReason string          // why the hold was released
+	sealAt        uint64          // the offset of the last request for a seal; see purge.go
 }
 
 // archived describes how much of a store's log the bucket has.
@@ -86,6 +87,7 @@ type archived struct {
 	source *engine.Store // nil while nothing is archived
 	since  uint64        // start of the gap-free archive
 	at     uint64        // end of the archive
+	sealed uint64        // the last seal: no piece spans this offset
 	wall   int64         // storage time up to which acknowledged writes are archived
 	skew   int64         // the archiver's skew when this copy was made
 	// drained is set if the line had no slots in the last complete round.
@@ -224,6 +226,7 @@ func (a *archiver) round(ctx context.Context) error {
 		return a.m.clearNeeded(promotions)
 	}
 	a.m.conflicts.notify(archived)
+	a.sealIfRequested(ctx)
 	a.merge(ctx, false)
 	return a.moveHold()
 }

@@ -21,6 +21,7 @@ func (m *Manager) Adopt(store *engine.Store) {
 	a.uploadBefore.Store(0)
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	a.sealAt = 0
 	for a.holdLog(store, store.Log().Start()) != nil { // the start has just advanced
 	}
 }

@@ -75,6 +75,7 @@ func (a *archiver) watch() {
 	for wake.Sleep(a.m.work, watchInterval) == nil {
 		a.limitHeld()
 		a.wakeForPiece()
+		a.wakeForPurge()
 		a.m.snapshots.abortIfLowSpace()
 	}
 }

@@ -38,6 +38,8 @@ type snapshotter struct {
 	running   *SnapshotRun      // the snapshot in progress
 	last      *repo.SnapshotRef // newest snapshot of the log's history, or nil
 	store     *engine.Store     // the store that last describes; nil if unknown
+	takenRun  string            // the ID of the last snapshot that this node has taken
+	floor     engine.Offset     // the next snapshot must not start earlier; see purge.go
 }
 
 func (s *snapshotter) init(m *Manager) {
@@ -336,7 +338,10 @@ func (s *snapshotter) take(ctx context.Context, r *SnapshotRun) (err error) {
 	// The part of the log that the search indexes need must be archived, and safe from a concurrent
 	// prune.
 	state, _ := m.archive.state()
-	floor := state.since
+	s.mu.Lock()
+	floor := max(state.since, s.floor)
+	s.floor = 0
+	s.mu.Unlock()
 	if ref != nil {
 		floor = max(floor, ref.Start)
 	}
@@ -379,7 +384,7 @@ func (s *snapshotter) take(ctx context.Context, r *SnapshotRun) (err error) {
 	r.Manifest = snap
 	s.mu.Lock()
 	last := snap.Ref()
-	s.last, s.store = &last, store
+	s.last, s.store, s.takenRun = &last, store, snap.Run
 	s.mu.Unlock()
 	notice.Log(m.log, "backup: snapshot complete", "files", r.Files.Load(), "sent", r.Sent.Load(), "bytes", r.Total.Load(), "bytes_sent", r.New.Load(),
 		"took", m.o.Now().Sub(began).Round(time.Millisecond))

@@ -21,6 +21,9 @@ const (
 // maxOrigins limits the origins of a segment, because each of them costs every query a rotation.
 func (c Config) maxOrigins() int { return min(max(128<<10/(4*c.Dim), 4), 255) }
 
+// HasOrigins reports whether s has an origin, which is a copy of a vector that may be deleted.
+func HasOrigins(s Source) bool { return len(s.frames()) > 1 }
+
 // Origins watches the vectors that are added to a field, and places origins where they crowd. Most
 // embeddings never get one. It must be used by one goroutine at a time. Its zero value is empty.
 type Origins struct {

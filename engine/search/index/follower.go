@@ -36,6 +36,7 @@ type workspace struct {
 	db       *segment.DB
 	readOnly bool // db was opened read-only, possibly because the disk was full
 	nextID   uint64
+	purge    *purge // nil unless Purge is running
 	jobs     sync.WaitGroup
 }
 
@@ -119,13 +120,14 @@ func (f *follower) loop(recovering bool) (err error) {
 // step does a few milliseconds of each kind of work, and reports whether there was any.
 func (f *follower) step() (busy bool, err error) {
 	f.m.o.inject("")
+	f.notePurge()
 	f.reconcile(f.m.catalog.takeChanges(false), false)
 	if busy, err = f.readLog(); err != nil {
 		return false, err
 	}
 	f.updateCongestion()
 	// Serve an index that a query is waiting for first, but without starving the other indexes.
-	for _, next := range []func() (bool, error){f.serveAwaited, f.indexNext, f.verifyNext, f.flusher.removeNext} {
+	for _, next := range []func() (bool, error){f.serveAwaited, f.indexNext, f.verifyNext, f.flusher.removeNext, f.purgeNext} {
 		did, err := next()
 		if busy = busy || did; err != nil {
 			return false, err
@@ -216,7 +218,7 @@ func (f *follower) maintain() error {
 	case f.db != nil && f.db.Corrupted():
 		return errUnusable
 	}
-	if f.flusher.running == nil && f.flusher.due(f.position) {
+	if f.flusher.running == nil && !f.purge.startsNextFlush() && (f.flusher.due(f.position) || f.delaysPurge()) {
 		f.startFlush(false, nil)
 	}
 	if f.flusher.err == nil {

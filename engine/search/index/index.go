@@ -101,6 +101,8 @@ type part struct {
 	frozen  bool // the memory segment takes no more documents
 	merging bool
 	dirty   bool // live has changed since the last flush
+	// superseded makes a refresh replace the segment's documents even if they are up to date.
+	superseded bool
 }
 
 // newPart returns a part without a segment. The caller must set the segment.

@@ -26,8 +26,8 @@
 // (follower.go) creates and retires them accordingly (generations.go). It reads the log into queues
 // (log.go, imports.go, route.go), indexes the queued keys (refresh.go), verifies slots (verify.go),
 // and writes segments in the background (flush.go, merge.go, manifest.go). It accounts for memory
-// and disk space (usage.go), and recovers from panics (panics.go). Queries use view.go, locked.go
-// and expiry.go.
+// and disk space (usage.go), erases deleted documents (purge.go), and recovers from panics
+// (panics.go). Queries use view.go, locked.go and expiry.go.
 package index
 
 import (
@@ -130,6 +130,9 @@ type Manager struct {
 	// closeErr is the result of the last flush. It is valid once the follower has exited.
 	closeErr error
 
+	purging chan struct{} // holds an element while Purge is running
+	purge   atomic.Pointer[purgeRequest]
+
 	catalog catalog
 	// puttingMissed is set during PutMissedLocked, whose world lock excludes other catalog changes.
 	puttingMissed atomic.Bool
@@ -192,7 +195,7 @@ func newManager(store *engine.Store, o Options) *Manager {
 			o.Logger.Warn("search: failed to install the index files that arrived with the store", "err", err)
 		}
 	}
-	m.o = o
+	m.o, m.purging = o, make(chan struct{}, 1)
 	m.clocks.New = func() any { return store.NewTxn() }
 	m.ctx, m.cancel = context.WithCancelCause(context.Background())
 	m.opened, m.setOpened = context.WithCancel(m.ctx)

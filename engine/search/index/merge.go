@@ -35,6 +35,7 @@ type merger struct {
 	done        chan *merge
 	uncommitted []*rewrite // finished merges
 	retryAfter  time.Time
+	err         error // of the last merge that has failed
 	ctx         context.Context
 	stop        context.CancelFunc
 }
@@ -104,7 +105,7 @@ func (mg *merger) startDue() {
 	}
 	for ix := range mg.mergeable {
 		delete(mg.mergeable, ix)
-		for _, plan := range planMerges(ix.parts, mg.m.maxMergeDocs(), func(p *part) bool { return p.merging }) {
+		for _, plan := range planMerges(ix.parts, mg.m.maxMergeDocs(), func(p *part) bool { return p.merging || mg.purge.forbidsMerge(p) }) {
 			if !mg.start(ix, plan) {
 				mg.postponed[ix] = struct{}{}
 			}
@@ -169,7 +170,7 @@ func (mg *merger) finish(j *merge) error {
 	if mg.ctx.Err() == nil {
 		mg.m.o.Logger.Warn("search: failed to merge segments; retrying", "index", j.ix.name.name, "err", j.err)
 	}
-	mg.retryAfter = time.Now().Add(mergeRetry)
+	mg.retryAfter, mg.err = time.Now().Add(mergeRetry), j.err
 	return nil
 }
 

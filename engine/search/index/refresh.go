@@ -181,7 +181,8 @@ func (d *difference) compute(t *engine.Txn, ix *index, readers []segment.Reader,
 			d.new, d.failure, d.omitted = nil, fmt.Errorf("internal error: %v", r), true
 		}
 	}()
-	if d.old != nil && d.hasSameLabels(t, ix, key, fingerprint) {
+	reusable := d.old != nil && !d.old.superseded
+	if reusable && d.hasSameLabels(t, ix, key, fingerprint) {
 		d.old = nil
 		return 0, nil
 	}
@@ -195,7 +196,7 @@ func (d *difference) compute(t *engine.Txn, ix *index, readers []segment.Reader,
 		return 0, nil
 	case err != nil || !exists:
 		return 0, err
-	case d.old != nil && raw.Fingerprint() == fingerprint && !ix.schema.MayExceedShapeLimit(raw):
+	case reusable && raw.Fingerprint() == fingerprint && !ix.schema.MayExceedShapeLimit(raw):
 		d.old = nil
 		return 0, nil
 	}
@@ -209,7 +210,7 @@ func (d *difference) compute(t *engine.Txn, ix *index, readers []segment.Reader,
 		return 0, nil
 	}
 	d.failure, d.omitted = d.new.Failure, errors.Is(d.new.Failure, schema.ErrShapeLimit)
-	if d.old != nil && d.new.Fingerprint == fingerprint { // analyzed only to find an omitted shape
+	if reusable && d.new.Fingerprint == fingerprint { // analyzed only to find an omitted shape
 		if d.old, d.new = nil, nil; !d.omitted {
 			d.failure = nil
 		}

@@ -19,6 +19,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/cairndb/cairn/engine/fsutil"
+	"github.com/cairndb/cairn/engine/internal/erase"
 	"github.com/cairndb/cairn/engine/internal/lsm"
 	"github.com/cairndb/cairn/engine/internal/storeerr"
 	"github.com/cairndb/cairn/engine/internal/storefs"
@@ -56,6 +57,7 @@ type DB struct {
 	tableOptions sstable.WriterOptions
 	verifier     tables.Verifier // a template; verify sets the DB on a copy
 	files        *lsm.Files
+	eraser       erase.Eraser
 	tempFiles    atomic.Uint64
 	failure      *storeerr.Failure
 	corrupted    atomic.Bool
@@ -173,7 +175,7 @@ func (db *DB) pebbleOptions(fs vfs.FS) *pebble.Options {
 		Logger:       pebbleLogger{db},
 		ReadOnly:     db.o.ReadOnly,
 		DisableWAL:   true,
-		MemTableSize: 64 << 10, // never written
+		MemTableSize: 64 << 10, // written only by Purge
 		MaxOpenFiles: 512,
 		// Pebble would retry a failed job indefinitely, so its background jobs are disabled. Commit
 		// compacts the tables that overlap, directly into the last level.
@@ -194,6 +196,7 @@ func (db *DB) pebbleOptions(fs vfs.FS) *pebble.Options {
 		po.Levels[i].FilterType = pebble.TableFilter
 	}
 	tables.SetFormat(po)
+	db.eraser.Attach(po)
 	po.EnsureDefaults()
 	return po
 }

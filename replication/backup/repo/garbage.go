@@ -144,14 +144,19 @@ func (g *collector) markHistories() {
 			limit, ok := h.at(min(g.horizon, h.wall))
 			g.terms[[2]string{x.id, h.terms.Last()}] = true
 			from := limit.MinOffset
-			if s := h.snapshotSince(limit, g.graceCutoff); ok && s != nil {
-				g.markSnapshot(h, s, h.end)
-				from = s.Start
+			base := h.snapshotSince(limit, g.graceCutoff)
+			if ok && base != nil {
+				g.markSnapshot(h, base, h.end)
+				from = base.Start
 			} else if ok && !h.hasHoleBefore(limit.Offset) {
 				from = g.markIncompleteBase(h, limit)
 			}
 			for j := range h.snapshots {
-				if s := &h.snapshots[j]; s.Until >= limit.MinOffset && s.Until <= h.termEnd(s.Term) {
+				// The snapshots of an idle shard end at the same offset, but must still expire: the
+				// older ones may have files from before a purge.
+				s := &h.snapshots[j]
+				superseded := ok && base != nil && s.Until == base.Until && s.Wall < min(base.Wall, g.horizon)
+				if s.Until >= limit.MinOffset && s.Until <= h.termEnd(s.Term) && !superseded {
 					g.markSnapshot(h, s, s.Until)
 				}
 			}

@@ -121,6 +121,11 @@ func (s *Service) CatchUp(ctx context.Context) error {
 	return s.withStore(ctx, func(ctx context.Context, a *attachment) error { return a.indexes.CatchUp(ctx) })
 }
 
+// Purge erases deleted documents and dropped indexes from the index files; see index.Manager.Purge.
+func (s *Service) Purge(ctx context.Context) error {
+	return s.withStore(ctx, func(ctx context.Context, a *attachment) error { return a.indexes.Purge(ctx) })
+}
+
 // Admit returns a channel to wait on if a write to a key must wait for the indexing backlog, and
 // nil otherwise. Without an index it costs two atomic loads. The store must be pinned.
 func (s *Service) Admit(db int, key []byte) <-chan struct{} {
