@@ -203,7 +203,7 @@ RACE_PACKAGES = ./server ./engine ./replication ./cluster ./tools/bubble \
 	$(addprefix ./cluster/,epoch gossip migrate internal/role internal/shared internal/topology) \
 	$(addprefix ./engine/,log search search/ann search/index search/segment internal/diskio internal/tables wake) \
 	$(addprefix ./server/,command config node wire) \
-	$(addprefix ./server/internal/,budget clients heal keymigrate pubsub pubsub/relay searchnet)
+	$(addprefix ./server/internal/,budget clients heal keymigrate pubsub pubsub/relay purge searchnet)
 
 # The simulations take longest.
 race-all: TEST_FLAGS += -timeout=3h

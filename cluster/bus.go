@@ -25,6 +25,7 @@ const (
 	kindSettings
 	kindStop
 	kindSecrets
+	kindPurge // requests to purge deleted data
 )
 
 // BusPort returns the port of the cluster bus.

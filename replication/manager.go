@@ -69,6 +69,8 @@ type Options struct {
 	// BeforeLogDiscard is called before a sync or a repair replaces this replica's log, which has the
 	// primary's history up to common. An error fails the attempt. It may be nil.
 	BeforeLogDiscard func(ctx context.Context, common engine.Offset) error
+	// BeforeInstall is called before fetched files replace the closed store. It may be nil.
+	BeforeInstall func()
 	// Differs reports whether this node's data is known to differ from another member's. It may be
 	// nil.
 	Differs func() bool

@@ -133,7 +133,13 @@ func (m *Manager) verifyIncoming() error {
 
 // install replaces the store with the fetched one.
 func (l *link) install(ctx context.Context) error {
-	if err := l.replace(ctx, engine.Install); err != nil {
+	err := l.replace(ctx, func(dir string, o engine.Options) error {
+		if l.m.o.BeforeInstall != nil {
+			l.m.o.BeforeInstall()
+		}
+		return engine.Install(dir, o)
+	})
+	if err != nil {
 		return err
 	}
 	l.full, l.diverged = false, 0

@@ -5,7 +5,7 @@ import "errors"
 // table declares every Redis 7.2 directive with its Redis default, plus Cairn's own directives.
 // Some that Redis can change at runtime are not Hot here (port, bind). Those that have no effect in
 // Cairn are Ignored.
-var table = [][]*Directive{network, general, engineDirectives, healingDirectives, persistence, clients, clusterDirectives, replication, backupDirectives, encodings, typeDirectives, searchDirectives, memoryUse, tlsDirectives, miscDirectives, laterIgnored}
+var table = [][]*Directive{network, general, engineDirectives, healingDirectives, purgeDirectives, persistence, clients, clusterDirectives, replication, backupDirectives, encodings, typeDirectives, searchDirectives, memoryUse, tlsDirectives, miscDirectives, laterIgnored}
 
 var network = []*Directive{
 	number("port", "6379", 0, 65535, 0).

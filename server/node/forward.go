@@ -1,9 +1,11 @@
 package node
 
 import (
+	"bytes"
 	"encoding/binary"
 
 	"github.com/cairndb/cairn/server/internal/pubsub"
+	"github.com/cairndb/cairn/server/internal/purge"
 )
 
 // In standalone mode, subscribers on a replica receive the messages published on its primary. These
@@ -11,6 +13,10 @@ import (
 // carries messages instead.
 
 const forwardHeaderLen = 5
+
+// purgeHeader precedes the ID(8) in the announcement of a purge, which a primary sends in all modes.
+// Its length exceeds the message, so that a replica that does not know it discards it.
+var purgeHeader = []byte{0xff, 0xff, 0xff, 0xff, 0xff}
 
 // ForwardsMessages reports whether subscribers on another node may receive messages published here.
 func (n *Node) ForwardsMessages() bool { return n.Relay != nil || n.Replication.HasSubscribers() }
@@ -25,19 +31,22 @@ func (r *Replication) forward(p pubsub.Publication) {
 	r.Publish(head[:], p.Channel, p.Payload)
 }
 
-// primaryMessageHandler returns the handler for messages that the primary forwards, or nil in a
-// cluster.
-func (n *Node) primaryMessageHandler() func(message []byte) {
-	if n.Cluster != nil {
-		return nil
+// announcePurge sends the ID of a purge to this primary's replicas.
+func (r *Replication) announcePurge(id purge.ID) {
+	r.Publish(purgeHeader, binary.LittleEndian.AppendUint64(nil, uint64(id)))
+}
+
+// handlePrimaryMessage implements replication.Options.OnMessage.
+func (n *Node) handlePrimaryMessage(message []byte) {
+	if id, ok := bytes.CutPrefix(message, purgeHeader); ok && len(id) == 8 {
+		n.Purger.Announced(purge.ID(binary.LittleEndian.Uint64(id)))
+		return
 	}
-	return func(message []byte) {
-		if len(message) < forwardHeaderLen {
-			return
-		}
-		size := binary.LittleEndian.Uint32(message[1:])
-		if rest := message[forwardHeaderLen:]; uint64(size) <= uint64(len(rest)) {
-			n.Hub.Deliver(pubsub.Publication{Kind: pubsub.Kind(message[0]), Channel: rest[:size], Payload: rest[size:]})
-		}
+	if len(message) < forwardHeaderLen {
+		return
+	}
+	size := binary.LittleEndian.Uint32(message[1:])
+	if rest := message[forwardHeaderLen:]; uint64(size) <= uint64(len(rest)) {
+		n.Hub.Deliver(pubsub.Publication{Kind: pubsub.Kind(message[0]), Channel: rest[:size], Payload: rest[size:]})
 	}
 }

@@ -31,10 +31,12 @@ import (
 	"github.com/cairndb/cairn/server/internal/keymigrate"
 	"github.com/cairndb/cairn/server/internal/pubsub"
 	"github.com/cairndb/cairn/server/internal/pubsub/relay"
+	"github.com/cairndb/cairn/server/internal/purge"
 	"github.com/cairndb/cairn/server/internal/rollback"
 	"github.com/cairndb/cairn/server/internal/script"
 	"github.com/cairndb/cairn/server/internal/searchnet"
 	"github.com/cairndb/cairn/server/internal/settings"
+	"github.com/cairndb/cairn/server/internal/spread"
 	"github.com/cairndb/cairn/server/internal/stats"
 	"github.com/cairndb/cairn/server/resp"
 )
@@ -102,6 +104,8 @@ type Node struct {
 	Rollbacks *rollback.Manager
 	// Healer scrubs the store and responds to disk faults, once StartHealer has been called.
 	Healer *heal.Healer
+	// Purger erases deleted data, once StartPurger has been called.
+	Purger *purge.Purger
 	// Backup archives the store's history. It is nil unless backup-url is set.
 	Backup *backup.Manager
 	// StoreOptions returns the options for reopening the store when it is replaced; it is nil if
@@ -136,6 +140,8 @@ type Node struct {
 	proxyTicket string
 	peerLogins  secret.Fallback
 	sentinel    atomic.Pointer[shardState] // written only by watchPrimary
+
+	purgeRequests *spread.Syncer // nil in standalone mode
 
 	storeMu sync.RWMutex
 	current atomic.Pointer[engine.Store] // copy of Store for CurrentStore
@@ -229,6 +235,7 @@ func New(o Options) *Node {
 	})
 	n.newSearch(o.SearchMemory, o.SearchDocumentMemory) // before replication, which reports to it
 	n.Rollbacks = rollback.Open(rollback.Options{FS: n.fs, Dir: o.Config.Dir(), Limits: o.Config.RollbackLimits, Logger: o.Logger})
+	n.newPurger()
 	n.Replication = newReplication(n)
 	n.Healer = n.newHealer()
 	n.Events = &Events{node: n}

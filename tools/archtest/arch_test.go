@@ -130,6 +130,7 @@ var ranks = map[string]int{
 	"server/internal/stats":               40,
 	"server/internal/audit":               40,
 	"server/internal/clients":             85,
+	"server/internal/purge":               85,
 	"server/internal/heal":                85,
 	"server/internal/keymigrate":          85,
 	"server/internal/rollback":            85,

@@ -200,6 +200,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has completed no scrub for {{ $value | humanizeDuration }}"
           description: "Run cairn cluster scrub HOST:PORT, or raise scrub-max-bandwidth."
+      - alert: CairnPurgeOverdue
+        expr: cairn_purge_age_seconds > 1.25 * (cairn_purge_interval_seconds > 0)
+        for: 1h
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }} has not erased deleted data for {{ $value | humanizeDuration }}"
+          description: "Run cairn keys purge HOST:PORT, which names the cause if it cannot complete."
       - alert: CairnDiskStalled
         expr: max_over_time(cairn_engine_disk_stall_seconds[10m]) >= 5
         labels: {severity: ticket}

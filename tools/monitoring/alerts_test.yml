@@ -44,6 +44,8 @@ tests:
       - {series: 'cairn_engine_repair_blocked{instance="stuck"}', values: 1x70}
       - {series: 'cairn_scrub_age_seconds{instance="late"}', values: 9000x70}
       - {series: 'cairn_scrub_interval_seconds{instance="late"}', values: 3600x70}
+      - {series: 'cairn_purge_age_seconds{instance="late"}', values: 120000x70}
+      - {series: 'cairn_purge_interval_seconds{instance="late"}', values: 86400x70}
     promql_expr_test:
       - expr: count by (instance, alertname, severity) (ALERTS{alertstate="firing"})
         eval_time: 70m
@@ -51,6 +53,7 @@ tests:
           - {labels: '{instance="healed", alertname="CairnRepaired", severity="ticket"}', value: 1}
           - {labels: '{instance="stuck", alertname="CairnRepairBlocked", severity="page"}', value: 1}
           - {labels: '{instance="late", alertname="CairnScrubOverdue", severity="ticket"}', value: 1}
+          - {labels: '{instance="late", alertname="CairnPurgeOverdue", severity="ticket"}', value: 1}
   - name: Proxies page for lasting failures, and not for one slow failover
     interval: 30s
     input_series:

@@ -70,6 +70,9 @@ var dangers = map[string]string{
 	"hotkeys reset":                "Discards the hot key results.",
 	"cairn.cut":                    "Pauses writes. It is an internal step of a backup.",
 	"cairn.backup start":           "Starts a backup of this node.",
+	"cairn.purge start":            "Starts rewriting the store and discarding the log, to erase deleted data.",
+	"cairn.purge rollbacks":        "Deletes rollback files, which may hold the only copy of a write.",
+	"cairn.purge forget":           "Stops counting a disconnected node as a member in purges.",
 	"cairn.scrub start":            "Starts verifying all of this node's data, or restarts a running pass.",
 	"cairn.scrub stop":             "Stops this node's scrub.",
 	"cairn.scrub repair":           "Replaces this replica's data with a copy from its primary.",
@@ -82,6 +85,7 @@ var readOnlySubcommands = map[string][]string{
 	"acl":          {"cat", "dryrun", "genpass", "getuser", "list", "log", "users", "whoami"},
 	"cairn.acl":    {},
 	"cairn.backup": {"status"},
+	"cairn.purge":  {"backups", "status"},
 	"cairn.scrub":  {"status"},
 	"client": {
 		"caching", "capa", "getname", "getredir", "id", "info", "list", "no-evict", "no-touch", "reply", "setinfo", "setname", "tracking", "trackinginfo",

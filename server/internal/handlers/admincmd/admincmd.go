@@ -10,5 +10,5 @@ import (
 
 // Commands returns the rows of the family. The caller must not modify them.
 func Commands() []*command.Command {
-	return slices.Concat(adminCommands, configCommands, debugCommands, scrubCommands)
+	return slices.Concat(adminCommands, configCommands, debugCommands, scrubCommands, purgeCommands)
 }

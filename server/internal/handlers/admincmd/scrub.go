@@ -122,15 +122,19 @@ func (fs fields) reply(c *command.Ctx) {
 		case string:
 			c.Out.BulkString(v)
 		case []string:
-			c.Out.Array(len(v))
-			for _, s := range v {
-				c.Out.BulkString(s)
-			}
+			replyStrings(c, v)
 		case []fields:
 			c.Out.Array(len(v))
 			for _, nested := range v {
 				nested.reply(c)
 			}
 		}
+	}
+}
+
+func replyStrings(c *command.Ctx, list []string) {
+	c.Out.Array(len(list))
+	for _, s := range list {
+		c.Out.BulkString(s)
 	}
 }

@@ -64,7 +64,7 @@ func heldLog(p engine.HoldPurpose, holder string) EngineField {
 		stat(func(s *engine.Stats) uint64 { return s.Retention.HeldBytes[p] })}
 }
 
-var engineFields = slices.Concat(storeFields, healingFields, rollbackFields)
+var engineFields = slices.Concat(storeFields, healingFields, rollbackFields, purgeFields)
 
 var storeFields = []EngineField{
 	{"engine_failed", "cairn_engine_failed", 0, "whether the store has failed permanently and accepts no more writes", "0", "1: the disk is failing. Replace the node",

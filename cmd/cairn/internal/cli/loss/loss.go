@@ -29,6 +29,8 @@ const (
 	Partial Option = "--partial"
 	// Replace accepts that existing data is overwritten.
 	Replace Option = "--replace"
+	// Rollbacks accepts the deletion of rollback files, which may hold the only copy of a write.
+	Rollbacks Option = "--rollbacks"
 )
 
 // Error is a loss that the user has not accepted.

@@ -148,6 +148,7 @@ func (d *Daemon) startBackground() error {
 	d.saveState()
 	followSettings(d.conf, func() *engine.Store { return n.Store })
 	n.ShareSettings()
+	n.StartPurger()
 	d.repeat(usageInterval, d.deriveDefaults)
 	d.followSecrets()
 	d.guardDir()
