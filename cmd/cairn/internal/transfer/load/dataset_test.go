@@ -187,6 +187,29 @@ func TestLossIsRefusedBeforeTheFirstWrite(t *testing.T) {
 	}
 }
 
+func TestDerivedIndexChangesNoValueUnasked(t *testing.T) {
+	for content, want := range map[string]string{
+		"id,n\n1,2.5\n2,NaN\n":                          "--type n=number",
+		"id,embedding\n1,\"[0.123456789012,1]\"\n":      "--type embedding=vector",
+		"id,embedding\n1,\"[0.1,-0.100000001,3e-7]\"\n": "",
+		"id,embedding\n1,\"[0.10000000149011612,1]\"\n": "",
+		"id,n\n1,2.5\n2,\n":                             "",
+	} {
+		o := withKey("k:{id}", "")
+		o.Index = "i"
+		if want != "" {
+			got, _, err := mapFile(o, content)
+			if wantError(t, err, want); len(got) > 0 || !errors.As(err, new(*loss.Error)) {
+				t.Errorf("%s: got %d writes, %v", want, len(got), err)
+			}
+			o.Partial = true
+		}
+		if got, _, err := mapFile(o, content); err != nil || len(got) == 0 {
+			t.Errorf("%q: got %d writes, %v", content, len(got), err)
+		}
+	}
+}
+
 func TestInterruptIdlePipe(t *testing.T) {
 	r, w, err := os.Pipe()
 	if err != nil {

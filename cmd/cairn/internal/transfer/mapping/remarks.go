@@ -36,8 +36,26 @@ func (m *Mapper) CheckValues(policy *loss.Policy) (err error) {
 			err = policy.Check(loss.Partial, "%s has numbers that a document rounds, such as %s (--type %s keeps all digits)",
 				textfile.Quote(c.label), c.rounded, c.flag(typeText))
 		}
+		if err == nil {
+			err = c.checkInferredType(m.as, policy)
+		}
 	}
 	return err
+}
+
+// checkInferredType fails if a value does not fit a type that the user has declared neither with
+// --type nor in an existing index.
+func (c *column) checkInferredType(as string, policy *loss.Policy) error {
+	switch name := textfile.Quote(c.label); {
+	case c.explicit || c.isAdopted():
+	case c.nan.text != "" && c.isIndexedAs(schema.Numeric):
+		return policy.Check(loss.Partial, "%s has values that a numeric field omits, such as %s (--type %s reads them as empty, and --type %s keeps them)",
+			name, c.nan, c.flag(typeNumber), c.flag(typeTag))
+	case as == AsHash && c.vectors.losesDigits && c.isIndexedAs(schema.Vector):
+		return policy.Check(loss.Partial, "%s has numbers that FLOAT32 rounds (--type %s rounds them, and --as json keeps all digits)",
+			name, c.flag(typeVector))
+	}
+	return nil
 }
 
 // remark explains a result that may surprise the user, or returns "".

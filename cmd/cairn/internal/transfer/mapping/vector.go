@@ -1,6 +1,7 @@
 package mapping
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/binary"
 	"math"
@@ -42,6 +43,8 @@ type vectorEvidence struct {
 	dimension int  // the length of all values, or -1 if they differ or are not arrays of numbers
 	fractions bool // some element is not an integer
 	rounded   bool // FLOAT32 changes some element; with named, only those above maxComponent count
+	// losesDigits means that some element cannot be recovered from its FLOAT32.
+	losesDigits bool
 }
 
 func (e *vectorEvidence) observe(f dataset.Field) {
@@ -58,6 +61,7 @@ func (e *vectorEvidence) observe(f dataset.Field) {
 		x := c.Value.Float()
 		e.fractions = e.fractions || x != math.Trunc(x)
 		e.rounded = e.rounded || math.Abs(x) > maxExactInteger || (!e.named || math.Abs(x) > maxComponent) && !fitsFloat32(x)
+		e.losesDigits = e.losesDigits || !survivesFloat32(x)
 	}
 }
 
@@ -79,6 +83,18 @@ func fitsFloat32(x float64) bool {
 	var digits [24]byte
 	shortest, _ := strconv.ParseFloat(string(strconv.AppendFloat(digits[:0], x, 'e', -1, 32)), 64)
 	return shortest == x
+}
+
+// survivesFloat32 reports whether the nearest FLOAT32, printed with as many digits as x, is x.
+func survivesFloat32(x float64) bool {
+	nearest := float64(float32(x))
+	if nearest == x {
+		return true
+	}
+	var a, b [32]byte
+	written := strconv.AppendFloat(a[:0], math.Abs(x), 'e', -1, 64)
+	decimals := max(bytes.IndexByte(written, 'e')-len("0."), 0)
+	return fitsFloat32(x) || bytes.Equal(written, strconv.AppendFloat(b[:0], math.Abs(nearest), 'e', decimals, 64))
 }
 
 // encodeVector returns a result of parseVector in the form that an index of hashes reads. It fails
