@@ -133,7 +133,7 @@ func TestPurgeErasesEveryCopyInACluster(t *testing.T) {
 	cairn(t, exitOK, "backup", nodes[0].Addr(), "--name", "after")
 	for name, want := range map[string]bool{"before": true, "after": false} {
 		dir := filepath.Join(t.TempDir(), "restored")
-		cairn(t, exitOK, "restore", "file://"+bucket, "--at", name, "--dir", dir)
+		cairn(t, exitOK, "restore", "file://"+bucket, dir, "--at", name)
 		if files := filesWith(t, dir, marker); len(files) > 0 != want {
 			t.Errorf("the backup %s has the marker in %v", name, files)
 		}
