@@ -124,6 +124,10 @@ type Options struct {
 	// Spread, if set, may replace the inline record r of k with an equivalent one that has sub-keys.
 	// A transaction that is short of memory calls it between commands. For the server.
 	Spread func(t *Txn, k Key, r Record) error
+	// Scrubber, if set, returns the function that removes the remains of deleted data from a live
+	// value, or nil if the value of r cannot have any. Reclaim calls it for every key. Set it to
+	// types.Scrubber.
+	Scrubber func(r Record) Scrubber
 	// Verify validates the encoding of values, which this package does not interpret. Check calls
 	// it for each record. It returns an error if the record is invalid. For a spread value (one
 	// that is stored in sub-keys) it also returns a Verifier for the sub-keys, or nil. The Verifier

@@ -11,16 +11,16 @@ import (
 )
 
 // Reclaim deletes, through the log, what is logically gone but still stored: expired keys and
-// fields, flushed databases and dead sub-keys. It does not edit live values; see
-// docs/internals/erasure.md for what those may retain. It returns the log offset after the
-// deletions, for PurgeTo. A follower gets ErrReplica. It waits for running slot imports, and while
-// expiry is paused or suspended.
+// fields, flushed databases, dead sub-keys, and the remains that Options.Scrubber finds in live
+// values; see docs/internals/erasure.md for what those may retain. It returns the log offset after
+// the deletions, for PurgeTo. A follower gets ErrReplica. It waits for running slot imports, and
+// while expiry is paused or suspended.
 func (s *Store) Reclaim(ctx context.Context, progress func(PurgeProgress)) (Offset, error) {
 	err := s.runPurge(ctx, progress, func(p *purge) error {
 		p.step = PurgeReclaim
 		p.report(0, 0, "")
 		// Each of the others may leave dead ids.
-		for _, step := range []func() error{p.awaitImports, p.expire, p.awaitFlushedDBs, p.awaitDeadIDs} {
+		for _, step := range []func() error{p.awaitImports, p.expire, p.awaitFlushedDBs, p.scrub, p.awaitDeadIDs} {
 			if err := step(); err != nil {
 				return err
 			}

@@ -102,29 +102,35 @@ func openOrder(t *engine.Txn, slot uint16, id uint64, elements, markers byte) (*
 		return o, nil
 	}
 	o := &order{txn: t, slot: slot, id: id, elements: elements, markers: markers}
-	groups, bytes := []orderGroup(nil), 0
-	var bad error
-	err := t.WalkSub(slot, id, prefixRange(markers), false, func(sub, value []byte) bool {
-		n, used := binary.Uvarint(value)
-		if used != len(value) || used <= 0 || n > 1<<62 {
-			bad = fmt.Errorf("%w: malformed order marker in slot %d", engine.ErrCorrupt, slot)
-			return false
-		}
-		groups = append(groups, orderGroup{first: string(sub[1:]), count: int64(n), stored: int64(n)})
-		bytes += len(sub) + groupBytes
-		return true
-	})
-	if err == nil {
-		err = bad
-	}
+	groups, _, err := o.storedGroups(nil, math.MaxInt)
 	if err == nil && (len(groups) == 0 || groups[0].first != "") {
 		err = fmt.Errorf("%w: first order marker is missing in slot %d", engine.ErrCorrupt, slot)
 	}
 	if err != nil {
 		return nil, err
 	}
-	o.cache(groups, bytes)
+	o.cache(groups, sectionsBytes(groups)+len(groups)) // each marker has a prefix byte
 	return o, nil
+}
+
+// storedGroups reads up to limit markers, starting at from. next is the following one, or nil.
+func (o *order) storedGroups(from []byte, limit int) (groups []orderGroup, next []byte, err error) {
+	r, valid := prefixRange(o.markers), true
+	r.From = append(r.From, from...)
+	err = o.txn.WalkSub(o.slot, o.id, r, false, func(sub, value []byte) bool {
+		if len(groups) == limit {
+			next = slices.Clone(sub[1:])
+			return false
+		}
+		n, used := binary.Uvarint(value)
+		valid = used == len(value) && used > 0 && n <= 1<<62
+		groups = append(groups, orderGroup{first: string(sub[1:]), count: int64(n), stored: int64(n)})
+		return valid
+	})
+	if err == nil && !valid {
+		err = fmt.Errorf("%w: malformed order marker in slot %d", engine.ErrCorrupt, o.slot)
+	}
+	return groups, next, err
 }
 
 // cachedOrder is like openOrder, but returns nil if the index is not cached.

@@ -252,7 +252,10 @@ func TestModel(t *testing.T) {
 				if m.checkQuery(s); step%10 == 9 {
 					m.checkRules(s)
 				}
-				return nil
+				if step >= 75 { // a purge must not change any later result
+					_, err = scrub(txn, k, engine.Record{}, nil)
+				}
+				return err
 			}, k))
 		}
 	}

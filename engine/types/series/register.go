@@ -12,7 +12,7 @@ import (
 
 func init() {
 	types.Register(types.Descriptor{
-		Code: Code, Name: "TSDB-TYPE", Verify: verify, Digest: digest,
+		Code: Code, Name: "TSDB-TYPE", Verify: verify, Digest: digest, Scrubber: scrubber,
 		Links: appendLinks, AfterCopy: afterCopy, AfterRename: afterRename,
 		RDB: types.RDBCodec{Module: "TSDB-TYPE", Version: rdbVersion, Encode: encode, Decode: decode, Commands: commands},
 	})

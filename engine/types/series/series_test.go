@@ -31,7 +31,7 @@ func must(t testing.TB, err error) {
 
 // newStore returns a store that is checked at the end of the test.
 func newStore(t testing.TB) *engine.Store {
-	s, err := engine.Open("data", engine.Options{FS: vfs.NewMem(), CacheBytes: 4 << 20, MemTableBytes: 4 << 20, FreeSpaceReserve: 1, Verify: types.Verify})
+	s, err := engine.Open("data", engine.Options{FS: vfs.NewMem(), CacheBytes: 4 << 20, MemTableBytes: 4 << 20, FreeSpaceReserve: 1, Verify: types.Verify, Scrubber: types.Scrubber})
 	must(t, err)
 	t.Cleanup(func() {
 		report, err := s.Check(context.Background())

@@ -49,7 +49,7 @@ func openStore(t testing.TB, recordCacheBytes int64) *store {
 func (s *store) open() {
 	opened, err := engine.Open("data", engine.Options{
 		FS: s.fs, CacheBytes: 4 << 20, MemTableBytes: 1 << 20, FreeSpaceReserve: 1,
-		RecordCacheBytes: s.recordCacheBytes, ExpireFields: types.ExpireFields, Verify: types.Verify,
+		RecordCacheBytes: s.recordCacheBytes, ExpireFields: types.ExpireFields, Verify: types.Verify, Scrubber: types.Scrubber,
 		Now: func() time.Time { return time.UnixMilli(s.now.Load()) },
 	})
 	s.must(err)
