@@ -9,7 +9,12 @@ import (
 
 	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/engine/erasetest"
+	"github.com/cairndb/cairn/engine/json"
 	"github.com/cairndb/cairn/engine/types"
+	"github.com/cairndb/cairn/engine/types/document"
+	"github.com/cairndb/cairn/engine/types/series"
+	"github.com/cairndb/cairn/engine/types/suggest"
+	"github.com/cairndb/cairn/engine/types/vectorset"
 )
 
 // purgeCase writes elements to a value, and removes those whose index satisfies gone.
@@ -45,6 +50,7 @@ func removeMembers(t *engine.Txn, k engine.Key, all [][]byte, gone func(int) boo
 	return errors.Join(err, z.Save())
 }
 
+// purgeCases omits arrays, whose RDB kind the floats of this package use; see array.TestPurge.
 var purgeCases = []purgeCase{{
 	"string",
 	func(t *engine.Txn, k engine.Key, all [][]byte) error {
@@ -128,6 +134,70 @@ var purgeCases = []purgeCase{{
 		}
 		return errors.Join(errorOf(s.Delete(ids)), s.Save())
 	},
+}, {
+	"JSON",
+	func(t *engine.Txn, k engine.Key, all [][]byte) error {
+		var members [][]byte
+		for _, e := range all {
+			members = append(members, fmt.Appendf(nil, "%q:%[1]q", e))
+		}
+		v, parseErr := json.Parse(fmt.Appendf(nil, "{%s}", bytes.Join(members, []byte(","))))
+		d, err := document.Open(t, k)
+		return errors.Join(parseErr, err, d.Set(nil, v), d.Save())
+	},
+	func(t *engine.Txn, k engine.Key, all [][]byte, gone func(int) bool) error {
+		d, err := document.Open(t, k)
+		for _, e := range selected(all, gone) {
+			err = errors.Join(err, d.Delete(json.Location{{Name: e}}))
+		}
+		return errors.Join(err, d.Save())
+	},
+}, {
+	"suggestions",
+	func(t *engine.Txn, k engine.Key, all [][]byte) error {
+		d, err := suggest.Open(t, k)
+		for _, e := range all {
+			err = errors.Join(err, errorOf(d.Add(suggest.Suggestion{String: e, Payload: e, Score: 1}, false)))
+		}
+		return errors.Join(err, d.Save())
+	},
+	func(t *engine.Txn, k engine.Key, all [][]byte, gone func(int) bool) error {
+		d, err := suggest.Open(t, k)
+		for _, e := range selected(all, gone) {
+			err = errors.Join(err, errorOf(d.Delete(e)))
+		}
+		return errors.Join(err, d.Save())
+	},
+}, {
+	"vector set",
+	func(t *engine.Txn, k engine.Key, all [][]byte) error {
+		s, err := vectorset.Open(t, k)
+		err = errors.Join(err, s.Create(vectorset.Config{Quantization: vectorset.Int8, Dim: 2, M: vectorset.DefaultM}))
+		for i, e := range all {
+			err = errors.Join(err, errorOf(s.Add(e, []float32{float32(i % 97), float32(i%89 + 1)}, fmt.Appendf(nil, `{"a":%q}`, e))))
+		}
+		return errors.Join(err, s.Save())
+	},
+	func(t *engine.Txn, k engine.Key, all [][]byte, gone func(int) bool) error {
+		s, err := vectorset.Open(t, k)
+		for _, e := range selected(all, gone) {
+			err = errors.Join(err, errorOf(s.Remove(e)))
+		}
+		return errors.Join(err, s.Save())
+	},
+}, {
+	"series labels",
+	func(t *engine.Txn, k engine.Key, all [][]byte) error {
+		s := series.New(t, k, series.Options{ChunkSize: 4096, Policy: series.Block}, nil)
+		return errors.Join(s.SetLabels(all), s.Save())
+	},
+	func(t *engine.Txn, k engine.Key, all [][]byte, gone func(int) bool) error {
+		s, err := series.Open(t, k, nil)
+		if err != nil {
+			return err
+		}
+		return errors.Join(s.SetLabels(selected(all, func(i int) bool { return !gone(i) })), s.Save())
+	},
 }}
 
 func randomElements(n int) (all [][]byte) {
@@ -152,9 +222,8 @@ func (s *store) expectErased(k engine.Key, gone [][]byte) {
 	s.expect(k, digest)
 }
 
-// TestPurgeCoreTypes deletes a whole key, and the first, the last and some inner elements of
-// another.
-func TestPurgeCoreTypes(t *testing.T) {
+// TestPurgeTypes deletes a whole key, and the first, the last and some inner elements of another.
+func TestPurgeTypes(t *testing.T) {
 	t.Parallel()
 	for _, c := range purgeCases {
 		for _, n := range []int{4, 4200} {
