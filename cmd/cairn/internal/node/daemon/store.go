@@ -31,7 +31,7 @@ func StoreOptions(conf *config.Config, env Env) engine.Options {
 	o.LogDeltas = conf.LogDeltas()
 	o.FreeSpaceReserve = uint64(conf.FreeSpaceReserve())
 	o.Packing = packing(conf)
-	o.ExpireFields, o.Spread = types.ExpireFields, types.Spread
+	o.ExpireFields, o.Spread, o.Scrubber = types.ExpireFields, types.Spread, types.Scrubber
 	o.DisableTableReader = !conf.TableReader()
 	o.DiskReads = conf.DiskReads()
 	o.SyncPolicy = syncPolicy(conf)
