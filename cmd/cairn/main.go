@@ -103,7 +103,13 @@ func interruptible() (context.Context, context.CancelFunc) {
 	return signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 }
 
+// privateUmask keeps every new file from users outside its owner and group. The group can still
+// read, which backup agents need.
+const privateUmask = 0o027
+
 func main() {
+	hideArguments()
+	syscall.Umask(syscall.Umask(privateUmask) | privateUmask)
 	time.Local = timespec.LocalZone().Location()
 	os.Exit(run(os.Args[1:], &output{stdout: os.Stdout, stderr: os.Stderr, terminal: processTerminal()}))
 }
@@ -115,7 +121,7 @@ func run(args []string, out *output) int {
 		return exitOK
 	}
 	if !errors.Is(err, errReported) {
-		fmt.Fprintf(out.stderr, "cairn: %v\n", err)
+		fmt.Fprintf(out.stderr, "cairn: %s\n", redactError(err.Error(), args))
 	}
 	if e, ok := errors.AsType[exitError](err); ok {
 		return e.code

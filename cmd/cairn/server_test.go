@@ -49,7 +49,7 @@ func TestStartErrors(t *testing.T) {
 	}{
 		{[]string{conf}, exitUsage, "bad.conf, line 3: 'maxmemory lots': argument must be a memory value"},
 		{[]string{"--port", "99999"}, exitUsage, "command line: 'port 99999': argument must be between 0 and 65535"},
-		{[]string{"--prot", "1"}, exitUsage, "command line: 'prot 1': unknown directive: did you mean port?"},
+		{[]string{"--prot", "1"}, exitUsage, "command line: 'prot ...': unknown directive: did you mean port?"},
 		{[]string{"/nonexistent.conf"}, exitUsage, "can't open config file"},
 		{[]string{"--port", "0", "--dir", filepath.Join(dir, "new"), "--rename-command", "get", "SET"}, exitUsage, "already a command"},
 		{[]string{"--port", port, "--bind", "127.0.0.1", "--dir", filepath.Join(dir, "new")}, exitFailure, "127.0.0.1:" + port + " is in use"},

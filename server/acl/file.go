@@ -1,7 +1,9 @@
 package acl
 
 import (
+	"errors"
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -90,11 +92,21 @@ func (u *Users) Parse(lines []Line) (users map[string]*Permissions, errs []*Line
 			err = r.apply(rules, u.table, u.AllChannels())
 		}
 		if err != nil {
-			errs = append(errs, &LineError{l.Number, err})
+			errs = append(errs, &LineError{l.Number, withoutPassword(err, rules)})
 		}
 		users[name] = r
 	}
 	return users, errs
+}
+
+// withoutPassword replaces the invalid rule in an error with its position, unless it is a rule for
+// commands, keys or channels. Any other word may be a password, or a part of one.
+func withoutPassword(err error, rules []string) error {
+	invalid, ok := errors.AsType[*RuleError](err)
+	if !ok || strings.IndexAny(invalid.Rule, "+-~%&(") == 0 && !strings.ContainsAny(invalid.Rule, "<>") {
+		return err
+	}
+	return fmt.Errorf("rule %d: %w", 1+slices.Index(rules, invalid.Rule), invalid.Err)
 }
 
 // Adopt installs the users defined in the configuration. The default user is kept unless they

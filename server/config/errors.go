@@ -15,11 +15,16 @@ type FileError struct {
 	Err    error
 }
 
+// Error quotes only the part of the line that cannot contain a password.
 func (e *FileError) Error() string {
-	if e.Line == 0 {
-		return fmt.Sprintf("%s: '%s': %v", e.Source, e.Text, e.Err)
+	where := e.Source
+	if e.Line > 0 {
+		where += fmt.Sprintf(", line %d", e.Line)
 	}
-	return fmt.Sprintf("%s, line %d: '%s': %v", e.Source, e.Line, e.Text, e.Err)
+	if text := e.publicText(); text != "" {
+		where += ": '" + text + "'"
+	}
+	return fmt.Sprintf("%s: %v", where, e.Err)
 }
 
 func (e *FileError) Unwrap() error { return e.Err }
@@ -48,10 +53,15 @@ func (f Errors) Unwrap() []error { return f }
 
 // unknown returns the error for an unknown directive name.
 func unknown(name string) error {
-	if near := Closest(strings.ReplaceAll(strings.TrimLeft(name, "-"), "_", "-"), slices.Collect(maps.Keys(byName))); near != "" {
+	if near := similar(name); near != "" {
 		return fmt.Errorf("unknown directive: did you mean %s?", near)
 	}
 	return fmt.Errorf("unknown directive")
+}
+
+// similar returns the directive that an unknown name may be a misspelling of, or "".
+func similar(name string) string {
+	return Closest(strings.ReplaceAll(strings.TrimLeft(name, "-"), "_", "-"), slices.Collect(maps.Keys(byName)))
 }
 
 // Closest returns the candidate that is closest to a misspelled name, or "" if none is close.

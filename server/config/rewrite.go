@@ -201,7 +201,7 @@ func formatSize(n int64) string {
 // ReplaceFile atomically replaces a file that an operator maintains: a crash leaves either the old
 // or the new contents. Unlike fsutil.ReplaceFile, it follows symbolic links and keeps the file's
 // mode, and the temporary file is private until it has that mode.
-func ReplaceFile(path, content string) error { return replaceFile(path, content, 0o644) }
+func ReplaceFile(path, content string) error { return replaceFile(path, content, 0o640) }
 
 // replaceFile is ReplaceFile with the mode for a file that does not exist yet.
 func replaceFile(path, content string, mode os.FileMode) error {

@@ -15,6 +15,7 @@ import (
 	"syscall"
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/node/daemon"
+	"github.com/cairndb/cairn/cmd/cairn/internal/node/datadir"
 	"github.com/cairndb/cairn/cmd/cairn/internal/node/logging"
 	"github.com/cairndb/cairn/cmd/cairn/internal/node/tuning"
 	"github.com/cairndb/cairn/engine/notice"
@@ -50,7 +51,7 @@ func Run(o Options) error {
 	if parent == nil && conf.Daemonize() && foregroundReason(conf) == "" {
 		return startDaemon(o.Args, o.Stdin, conf)
 	}
-	if err := os.MkdirAll(conf.Dir(), 0o755); err != nil { // first, because the log file may be in it
+	if err := datadir.Create(conf); err != nil { // first, because the log file may be in it
 		return fmt.Errorf("data directory: %w", err)
 	}
 	var queue *queuedWriter

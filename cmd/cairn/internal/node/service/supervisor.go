@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/node/daemon"
+	"github.com/cairndb/cairn/cmd/cairn/internal/node/datadir"
 	"github.com/cairndb/cairn/cmd/cairn/internal/node/logging"
 	"github.com/cairndb/cairn/cmd/cairn/internal/node/tuning"
 	"github.com/cairndb/cairn/server/config"
@@ -32,6 +33,7 @@ func (s *supervisor) Opened(d *daemon.Daemon) (closing func()) {
 	stopGCTuner := tuning.StartGCTuner(d.NeedsPageCache)
 	stopTuner := tuning.StartProcsTuner(s.conf, d.Store)
 	stopPrefaulter := tuning.StartPrefaulter(d.Store)
+	datadir.Restrict(s.conf, s.log.Logger) // only now is the directory known to be this node's
 	pidFile := s.conf.PidFile()
 	if pidFile == "" && s.parent != nil {
 		pidFile = daemonPidFile
@@ -77,5 +79,8 @@ func writePID(path string) (remove func(), err error) {
 	if err := os.WriteFile(path, []byte(strconv.Itoa(os.Getpid())+"\n"), 0o644); err != nil {
 		return func() {}, err
 	}
-	return func() { _ = os.Remove(path) }, nil
+	if info, statErr := os.Lstat(path); statErr == nil && info.Mode().IsRegular() {
+		err = os.Chmod(path, 0o644) // despite the umask, because monitors run as other users
+	}
+	return func() { _ = os.Remove(path) }, err
 }
