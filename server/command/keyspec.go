@@ -112,17 +112,25 @@ type KeyUse struct {
 // ErrBadKeys means that the keys of a malformed request cannot be determined.
 var ErrBadKeys = errors.New("invalid arguments specified for command")
 
-// KeyUses finds the keys from the key specifications. If those are incomplete, it falls back to
+// KeyUses finds the keys from the key specifications. If those miss a key, it falls back to
 // GetKeys, as dispatch does (Redis: getKeysFromCommandWithSpecs).
 func (c *Command) KeyUses(request [][]byte) (keys []KeyUse, err error) {
 	keys, ok := c.specifiedKeys(request)
 	switch {
-	case ok:
+	case ok && c.GetKeys == nil:
 		return keys, nil
 	case c.GetKeys == nil:
 		return nil, ErrBadKeys
 	}
 	idx, err := c.GetKeys(request)
+	unspecified := func(at int) bool {
+		return !slices.ContainsFunc(keys, func(k KeyUse) bool { return k.Index == at })
+	}
+	// Equal lists need no search, which would be quadratic.
+	same := slices.EqualFunc(keys, idx, func(k KeyUse, at int) bool { return k.Index == at })
+	if ok && (same || !slices.ContainsFunc(idx, unspecified)) {
+		return keys, nil
+	}
 	keys = keys[:0]
 	for n, i := range idx {
 		spec := c.Keys[0]

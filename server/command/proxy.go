@@ -23,8 +23,11 @@ func (s *Session) Attach(n *node.Node, origin string) {
 	s.Reset(n)
 }
 
-// Confine records that the client sees only a namespace, until its user changes.
-func (s *Session) Confine() { s.confined = true }
+// Confine records that the client sees only the keys with a prefix, until its user changes.
+func (s *Session) Confine(prefix []byte) { s.confined, s.namespace = true, bytes.Clone(prefix) }
+
+// Namespace returns the key prefix to which the client is confined, if it is.
+func (s *Session) Namespace() (prefix []byte, confined bool) { return s.namespace, s.confined }
 
 // Origin returns the client's address for login throttling and the audit log.
 func (s *Session) Origin() string { return cmp.Or(s.origin, s.Addr) }
@@ -80,9 +83,18 @@ func (c *Command) SpansKeyspace(args [][]byte) bool {
 	return c.Flags&UsesIndexes != 0
 }
 
+// concernsOtherClients reports whether a command can show the keys and requests of other clients,
+// as SLOWLOG GET does, or reconfigure their node.
+func (c *Command) concernsOtherClients() bool {
+	return c.Flags&Admin != 0 || c.Name == "memory|doctor" || c.Name == "memory|bigkeys"
+}
+
 // keyspaceError returns the error reply if a script's command would cover other keys than those
 // that a proxy's client sees, or "".
 func (c *Ctx) keyspaceError(cmd *Command, args [][]byte) string {
+	if c.confined && cmd.concernsOtherClients() {
+		return "NOPERM '" + cmd.Name + "' is not available in a namespace; connect to a node"
+	}
 	if !c.confined && !c.Proxied.Load() || !cmd.SpansKeyspace(args) {
 		return ""
 	}

@@ -51,6 +51,7 @@ type Session struct {
 	aclRequest acl.Request // reused for ACL checks of user
 	origin     string      // see Origin
 	confined   bool        // see Confine
+	namespace  []byte      // the key prefix; valid while confined is set
 	protected  [][]byte    // see Protect
 
 	askedSentinel bool              // a SENTINEL command found the sole shard

@@ -5,22 +5,12 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/cairndb/cairn/server/command"
 	"github.com/cairndb/cairn/server/glob"
 )
 
 // Keyspace notifications name a key in their channel or in their message. In a namespace, they lose
 // the prefix, and those for other keys are dropped. Other channels are shared by all clients.
-
-// notificationKind returns the name before the database number, such as "keyspace", and the index
-// of the text after that number. It returns "" for a channel that does not have this form.
-func notificationKind(channel []byte) (kind string, rest int) {
-	head, _, ok := bytes.Cut(channel, []byte("__:"))
-	name, _, hasDB := bytes.Cut(head, []byte("@"))
-	if name, reserved := bytes.CutPrefix(name, []byte("__")); ok && hasDB && reserved {
-		return string(name), len(head) + len("__:")
-	}
-	return "", 0
-}
 
 // insertion returns the text that a subscription's name gains on the node, and its index in
 // either form. A pattern is widened, because it can match several kinds of channel.
@@ -34,11 +24,8 @@ func (n *namespace) insertion(name []byte, isPattern bool) (at int, text []byte)
 		}
 		return 0, nil
 	}
-	switch kind, rest := notificationKind(name); kind {
-	case "keyspace", "subkeyspace", "subkeyspaceitem":
-		return rest, n.prefix
-	case "subkeyspaceevent":
-		return rest + bytes.IndexByte(name[rest:], '|') + 1, n.prefix
+	if _, keyAt := command.NotificationKind(name); keyAt > 0 {
+		return keyAt, n.prefix
 	}
 	return 0, nil
 }
@@ -59,7 +46,7 @@ func (n *namespace) toClient(name []byte, isPattern bool) ([]byte, bool) {
 // client may see it.
 func (n *namespace) translateMessage(fields [][]byte) (ok bool) {
 	channel, payload := &fields[len(fields)-2], &fields[len(fields)-1]
-	switch kind, _ := notificationKind(*channel); kind {
+	switch kind, _ := command.NotificationKind(*channel); kind {
 	case "keyevent":
 		*payload, ok = bytes.CutPrefix(*payload, n.prefix)
 	case "subkeyevent": // LENGTH:KEY|FIELDS

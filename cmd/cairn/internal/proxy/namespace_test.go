@@ -98,3 +98,23 @@ func testNamespaceEvents(t *testing.T, f fixture) {
 		}
 	}
 }
+
+func TestNamespaceHidesOtherKeyNames(t *testing.T) {
+	testnode.Parallel(t)
+	p := fixture{nodes: []*testnode.Node{testnode.StartCairn(t)}}.startNamespaces(t)
+	for _, channel := range strings.Fields(`__keyspace@0__:{r}secret __keyspace@0__:secret __subkeyspace@0__:secret
+		__subkeyspaceitem@0__:secret __subkeyspaceevent@0__:hset|secret plain`) {
+		connect(t, p.addr).play("SUBSCRIBE " + channel + " => [subscribe ...]")
+	}
+	connect(t, p.addr).play("AUTH jobs x => OK; SUBSCRIBE __keyspace@0__:own => [subscribe ...]")
+	connect(t, p.addr).play(`AUTH jobs x => OK; PUBSUB CHANNELS => [__keyspace@0__:own plain]
+		PUBSUB CHANNELS *secret => []; PUBSUB CHANNELS *:own => [__keyspace@0__:own]; PUBSUB CHANNELS p* => [plain]
+		MULTI => OK; PUBSUB CHANNELS => QUEUED; EXEC => [[__keyspace@0__:own plain]]
+		EVAL return~~redis.call('pubsub','channels') 0 => [__keyspace@0__:own plain]
+		PUBSUB NUMSUB __keyspace@0__:{r}secret __keyspace@0__:own plain => [__keyspace@0__:{r}secret 0 __keyspace@0__:own 1 plain 1]
+		PUBLISH __keyspace@0__:{r}secret del => -NOPERM ...; PUBLISH __keyevent@0__:expired {r}secret => -NOPERM ...
+		EVAL return~~redis.pcall('publish','__keyevent@0__:del','secret') 0 => -NOPERM ...; PUBLISH plain m => 1
+		EVAL return~~redis.pcall('slowlog','get') 0 => -NOPERM ...
+		EVAL return~~redis.pcall('commandlog','get','1','slow') 0 => -NOPERM ...
+		RESET => RESET; PUBSUB CHANNELS *{r}* => [__keyspace@0__:{r}secret]; PUBLISH __keyspace@0__:secret del => 1`)
+}

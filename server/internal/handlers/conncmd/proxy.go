@@ -175,7 +175,7 @@ func proxyConfine(c *command.Ctx) {
 			command.Excerpt(c.Args[2]) + "*")
 		return
 	}
-	c.Confine()
+	c.Confine(c.Args[2])
 	c.Out.OK()
 }
 

@@ -56,7 +56,8 @@ func sortKeys(args [][]byte) ([]int, error) {
 		case command.EqualFold(args[i], "get"), command.EqualFold(args[i], "by"):
 			i++
 		case command.EqualFold(args[i], "store") && i+1 < len(args):
-			idx = append(idx[:1], i+1)
+			i++ // the destination may be named like an option
+			idx = append(idx[:1], i)
 		}
 	}
 	return idx, nil

@@ -13,6 +13,10 @@ func spublish(c *command.Ctx) { publishTo(c, pubsub.Shard) }
 
 func publishTo(c *command.Ctx, kind pubsub.Kind) {
 	channel, payload := c.Args[1], c.Args[2]
+	if forgesNotification(c, channel) {
+		c.Out.Error("NOPERM A user with a namespace can't publish to the channels of keyspace notifications")
+		return
+	}
 	if c.ExceedsDeferLimit(len(channel) + len(payload)) {
 		c.Out.Error("ERR a script or transaction can't publish more than 64 MiB")
 		return
@@ -101,7 +105,7 @@ func activeChannels(c *command.Ctx, kind pubsub.Kind) {
 	if len(c.Args) == 3 {
 		pattern = c.Args[2]
 	}
-	names, ok := active(c, kind, pattern)
+	names, ok := visibleChannels(c, kind, pattern)
 	if !ok {
 		c.Out.Error("ERR the cluster's channel names are too many or too long to list; ask each node")
 		return
@@ -131,6 +135,7 @@ func subscribers(c *command.Ctx, kind pubsub.Kind) {
 	c.Out.Array(2 * (len(c.Args) - 2))
 	for _, name := range c.Args[2:] {
 		c.Out.Bulk(name)
+		name = channelOnNode(c, name)
 		n := c.Node.Hub.Subscribers(kind, name)
 		if c.CoversCluster(kind) {
 			n += c.Node.Relay.Subscribers(name)
