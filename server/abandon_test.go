@@ -148,7 +148,7 @@ func TestAbandonedLoginIsDiscardedAndAudited(t *testing.T) {
 		expectLast(t, c)
 		poll.Until(t, "the guess is audited", func() bool {
 			events, _ := os.ReadFile(file)
-			return strings.Contains(string(events), "guessed")
+			return strings.Contains(string(events), `"result":"denied","reason":"auth"`)
 		})
 		expect(t, srv.dial(), "CONFIG SET login-max-wait 300", "+OK")
 		c = srv.dial()

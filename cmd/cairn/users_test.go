@@ -1,10 +1,8 @@
 package main
 
 import (
-	"encoding/json"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -160,44 +158,5 @@ func TestInvalidUser(t *testing.T) {
 		if !strings.Contains(out, want) {
 			t.Errorf("no %q in\n%s", want, out)
 		}
-	}
-}
-
-// TestAuditLog checks that administrative commands, denials and logins are in the audit log,
-// without arguments.
-func TestAuditLog(t *testing.T) {
-	testnode.Parallel(t)
-	file := filepath.Join(t.TempDir(), "audit.json")
-	n := testnode.StartCairn(t, "--audit-file", file)
-	root := dial(t, n)
-	mustReply(t, root, "ACL", "SETUSER", "ann", "on", ">hush", "+get", "~a*")
-	reply(t, n, "ann", "hush", "GET", "secret-key")
-	reply(t, n, "ann", "wrong-hush", "GET", "a")
-	mustReply(t, root, "CONFIG", "SET", "audit-classes", "denied")
-	reply(t, n, "ann", "hush", "SET", "a", "1")
-	mustReply(t, root, "CONFIG", "SET", "audit-classes", "admin")
-	mustReply(t, root, "INFO")
-	mustReply(t, root, "SET", "b", "1")
-	mustReply(t, root, "FLUSHDB")
-	mustReply(t, root, "EVAL", "return redis.call('FLUSHALL')", "0")
-	if err := n.Stop(time.Minute); err != nil {
-		t.Fatal(err)
-	}
-	text, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatal(err)
-	}
-	var got []string
-	for line := range strings.Lines(string(text)) {
-		var l struct{ Class, User, Client, Command, Reason string }
-		if err := json.Unmarshal([]byte(line), &l); err != nil || l.Client == "" {
-			t.Fatalf("%s: %v", line, err)
-		}
-		got = append(got, strings.TrimSpace(l.Class+" "+l.User+" "+l.Command+" "+l.Reason))
-	}
-	want := []string{"admin default acl|setuser", "login ann auth", "denied ann get key", "login ann auth auth", "admin default config|set", "denied ann set command",
-		"admin default flushdb", "admin default flushall"}
-	if !slices.Equal(got, want) || strings.Contains(string(text), "hush") || strings.Contains(string(text), "secret") {
-		t.Errorf("%q in\n%s", got, text)
 	}
 }

@@ -33,7 +33,7 @@ func (c *Ctx) Authenticate(name string, password []byte) bool {
 		logDenied(c.Node, c.auditFailedLogin(name))
 		return false
 	}
-	c.Node.Audit.Record(audit.Login, c.Origin(), name, c.Cmd.Name, "")
+	c.auditLogin(name, audit.OK, "")
 	c.Node.LoggedIn(c.Origin(), name)
 	before := c.user
 	c.setUser(user)
@@ -58,7 +58,7 @@ func (c *Ctx) auditFailedLogin(name string) acl.Entry {
 	if c.nested {
 		context = contextMulti
 	}
-	c.Node.Audit.Record(audit.Login, c.Origin(), name, c.Cmd.Name, acl.DeniedAuth.String())
+	c.auditLogin(name, audit.Rejected, acl.DeniedAuth.String())
 	return c.denial(acl.DeniedAuth, context, string(c.Args[0]), name)
 }
 

@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"github.com/cairndb/cairn/engine"
-	"github.com/cairndb/cairn/server/internal/audit"
 )
 
 // Call runs the command's handler under the locks that dispatch took, and records statistics. If
@@ -13,8 +12,10 @@ import (
 func (c *Ctx) Call() (took time.Duration) {
 	n := c.Node
 	c.errorCounted = false
-	if c.Cmd.Flags&(Admin|Audited) != 0 {
-		n.Audit.Record(audit.Admin, c.Origin(), c.user.Name, c.Cmd.Name, "")
+	returned := false
+	if n.Audit != nil {
+		call := c.beginAudit()
+		defer func() { c.endAudit(&call, returned) }()
 	}
 	reply := len(c.Out.Buf)
 	undo := undoPoint{reply: reply, messages: c.Messages.Mark()}
@@ -48,6 +49,7 @@ func (c *Ctx) Call() (took time.Duration) {
 	} else {
 		c.Cmd.Run(c)
 	}
+	returned = true
 	if !c.repliedWithError(reply) {
 		c.FailAtOnError(reply, c.saveChanges())
 	}

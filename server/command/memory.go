@@ -108,6 +108,7 @@ func (c *Ctx) rollBack(undo *undoPoint) {
 		c.Txn.TruncateEvents(undo.events)
 	}
 	c.Messages.Rollback(undo.messages)
+	c.rollBackAudit(0)
 	c.DB = undo.db
 	c.PublishState()
 	c.Out.Buf = c.Out.Buf[:undo.reply]

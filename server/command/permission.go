@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/cairndb/cairn/server/acl"
-	"github.com/cairndb/cairn/server/internal/audit"
 	"github.com/cairndb/cairn/server/node"
 )
 
@@ -125,7 +124,7 @@ func (s *Session) checkRules(n *node.Node, cmd *Command, args [][]byte, context 
 		if at > 0 {
 			object = string(args[at][:min(len(args[at]), maxLoggedObject)])
 		}
-		n.Audit.Record(audit.Denied, s.Origin(), s.user.Name, cmd.Name, reason.String())
+		s.auditDenial(n, cmd, args, reason.String(), at)
 		logDenied(n, s.denial(reason, context, object, s.user.Name))
 	}
 	s.aclRequest.Args = nil

@@ -5,6 +5,9 @@ import (
 	"slices"
 )
 
+// redactedArg replaces an argument that a log must not contain.
+const redactedArg = "(redacted)"
+
 // slowlogArgs returns truncated copies of the arguments, with secrets redacted.
 func slowlogArgs(cmd *Command, args [][]byte, maxArgs, maxBytes int) []string {
 	n := min(len(args), maxArgs)
@@ -14,7 +17,7 @@ func slowlogArgs(cmd *Command, args [][]byte, maxArgs, maxBytes int) []string {
 		case i == maxArgs-1 && len(args) > maxArgs:
 			redacted[i] = fmt.Sprintf("... (%d more arguments)", len(args)-maxArgs+1)
 		case secretArg(cmd, args, i):
-			redacted[i] = "(redacted)"
+			redacted[i] = redactedArg
 		case len(args[i]) > maxBytes:
 			redacted[i] = fmt.Sprintf("%s... (%d more bytes)", args[i][:maxBytes], len(args[i])-maxBytes)
 		default:

@@ -38,7 +38,7 @@ func (c *Ctx) RunScript(s *script.Script, keys, args [][]byte) {
 		c.frozenMicros = 0
 	}
 	mark, begin := c.Txn.Mark(), len(c.Out.Buf)
-	messageMark := c.Messages.Mark()
+	messageMark, auditMark := c.Messages.Mark(), len(c.trail.nested)
 	h := scriptHosts.Get().(*scriptHost)
 	h.c, h.out, h.mark, h.readOnly = c, c.Out, mark, readOnly || s.Flags&script.NoWrites != 0
 	h.declares = s.Declares
@@ -55,6 +55,7 @@ func (c *Ctx) RunScript(s *script.Script, keys, args [][]byte) {
 	}
 	c.Txn.Rollback(mark)
 	c.Messages.Rollback(messageMark)
+	c.rollBackAudit(auditMark)
 	c.Out.Buf = c.Out.Buf[:begin]
 	if errors.Is(err, errRerun) {
 		c.outcome = Rerun

@@ -60,6 +60,8 @@ type Session struct {
 	monitorLines  monitorLines      // MONITOR output of the current request
 	pendingLog    []pendingLogEntry // command log entries of the current script
 
+	trail auditTrail
+
 	task      *clients.Task
 	taskReply func(*Ctx) // called when the background task finishes
 
@@ -126,6 +128,7 @@ func (s *Session) Disconnect(n *node.Node) {
 		s.task = nil
 		s.Spool.Close()
 	}
+	s.recordWaiting(n)
 	s.discard(n)
 	s.SetImportSource(n, false)
 	n.Disconnect(&s.Client)

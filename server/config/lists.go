@@ -265,7 +265,7 @@ func parseOutputLimits(args []string, old value) (value, error) {
 
 // parseAudit parses the audit log categories.
 func parseAudit(args []string, _ value) (value, error) {
-	known := []string{"admin", "denied", "login"}
+	known := []string{"admin", "denied", "login", "write"}
 	for _, a := range args {
 		if !slices.Contains(known, a) {
 			return value{}, fmt.Errorf("argument(s) must be one of the following: %s", strings.Join(known, ", "))

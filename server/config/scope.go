@@ -36,3 +36,17 @@ func Secret(name string) bool {
 	d := find(name)
 	return d != nil && slices.Contains(secrets, d.Name)
 }
+
+// Public reports whether a log may show text as the value of a directive. Free text is never
+// public, because it can contain credentials, and neither is an invalid number or word.
+func Public(name, text string) bool {
+	d := find(name)
+	if d == nil || d.Kind == String || Secret(name) {
+		return false
+	}
+	if d.Kind == List {
+		return !strings.ContainsAny(text, "@?/") // as in a URL
+	}
+	_, err := d.parse([]string{text}, value{})
+	return err == nil
+}

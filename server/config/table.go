@@ -90,7 +90,7 @@ var general = []*Directive{
 	text("audit-file", "", CairnOnly|Protected).
 		doc(topicSecurity, "The audit log, with one JSON object per line"),
 	list("audit-classes", "admin denied login", parseAudit, Hot|CairnOnly).
-		doc(topicSecurity, "The events to audit: any of `admin`, `denied` and `login`"),
+		doc(topicSecurity, "The events to audit: any of `admin`, `denied`, `login` and `write`"),
 	choice("enable-protected-configs", "no", "no yes local", 0).
 		doc(topicSecurity, "Allow `CONFIG SET` of protected directives; `local` limits it to local clients"),
 	choice("enable-debug-command", "no", "no yes local", 0).

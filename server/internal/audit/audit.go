@@ -4,12 +4,15 @@ package audit
 import (
 	"bytes"
 	"encoding/json"
+	"fmt"
 	"log/slog"
 	"os"
 	"slices"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
+	"unicode/utf8"
 
 	"github.com/cairndb/cairn/server/config"
 )
@@ -22,6 +25,7 @@ const (
 	Admin  Class = "admin"  // administrative commands that were run
 	Denied Class = "denied" // permission denials
 	Login  Class = "login"  // successful and failed logins
+	Write  Class = "write"  // all other writes
 )
 
 // Log records user actions as one JSON object per line. It never blocks a command: entries that
@@ -29,25 +33,68 @@ const (
 type Log struct {
 	conf   *config.Config
 	logger *slog.Logger
-	lines  chan []byte
 	lost   atomic.Uint64
 	ended  sync.WaitGroup
+
+	mu     sync.RWMutex // held exclusively to close lines
+	closed bool
+	lines  chan []byte
 }
 
-// maxQueue is the number of lines that may be queued for writing.
+// maxQueue is the number of requests whose lines may be queued for writing.
 const maxQueue = 4096
 
-// entry is one audit log entry. It omits command arguments, which may contain user data.
-type entry struct {
-	Time    string `json:"time"`
-	Class   Class  `json:"class"`
-	User    string `json:"user"`
-	Client  string `json:"client"`
-	Command string `json:"command"`
-	// Reason is the cause of a denial: command, key, channel or auth.
+// Result is the outcome of an event.
+type Result string
+
+// Values of Result.
+const (
+	OK         Result = "ok"
+	Failed     Result = "error"
+	Rejected   Result = "denied"
+	RolledBack Result = "rolled-back" // undone with its script or transaction
+	Started    Result = "started"     // a later event has the result
+	Unknown    Result = "unknown"     // the client disconnected before the command ended
+)
+
+// Event is a user's action. No field may contain a stored value or a secret.
+type Event struct {
+	Class   Class    `json:"class"`
+	User    string   `json:"user"`
+	Client  string   `json:"client"`
+	DB      int      `json:"db"`
+	Command string   `json:"command"`
+	Args    []string `json:"args,omitempty"`
+	Result  Result   `json:"result"`
+	// Error is the code of the error reply.
+	Error string `json:"error,omitempty"`
+	// Reason is the cause of a denial: command, database, key, channel or auth.
 	Reason string `json:"reason,omitempty"`
+	// Object is the denied key, channel or database.
+	Object string `json:"object,omitempty"`
+	// Reported is set if the client has described the operation, and not the node.
+	Reported bool `json:"reported,omitempty"`
+}
+
+// entry is one line of the log.
+type entry struct {
+	Time string `json:"time"`
+	Event
 	// Lost is the number of lines dropped before this one.
 	Lost uint64 `json:"lost,omitempty"`
+}
+
+// Text returns a name for an event, truncated, and quoted if JSON cannot represent it.
+func Text(name []byte) string {
+	const maxBytes = 256
+	text := string(name[:min(len(name), maxBytes)])
+	if !utf8.ValidString(text) {
+		text = strconv.Quote(text)
+	}
+	if len(name) > maxBytes {
+		text += fmt.Sprintf("... (%d more bytes)", len(name)-maxBytes)
+	}
+	return text
 }
 
 // Start returns the log that conf specifies, or nil if audit-file is not set.
@@ -60,20 +107,36 @@ func Start(conf *config.Config, logger *slog.Logger) *Log {
 	return a
 }
 
-// Record logs an action of the client at addr, if its class is enabled.
-func (a *Log) Record(class Class, addr, user, command, reason string) {
-	if a == nil || !slices.Contains(a.conf.AuditClasses(), string(class)) {
+// Enabled reports whether events of a class are to be recorded.
+func (a *Log) Enabled(class Class) bool {
+	return a != nil && slices.Contains(a.conf.AuditClasses(), string(class))
+}
+
+// Record logs events, for which the caller has checked Enabled.
+func (a *Log) Record(events ...Event) {
+	if len(events) == 0 {
 		return
 	}
-	lost := a.lost.Swap(0)
-	line, err := json.Marshal(entry{time.Now().Format(time.RFC3339Nano), class, user, addr, command, reason, lost})
-	if err != nil { // cannot happen for strings and integers
+	var text bytes.Buffer
+	encoder := json.NewEncoder(&text)
+	encoder.SetEscapeHTML(false) // ACL rules contain & and >
+	lost, now := a.lost.Swap(0), time.Now().Format(time.RFC3339Nano)
+	for i, e := range events {
+		line := entry{Time: now, Event: e}
+		if i == 0 {
+			line.Lost = lost
+		}
+		_ = encoder.Encode(line) // cannot fail for strings and integers
+	}
+	a.mu.RLock()
+	defer a.mu.RUnlock()
+	if a.closed {
 		return
 	}
 	select {
-	case a.lines <- append(line, '\n'):
+	case a.lines <- text.Bytes():
 	default:
-		a.lost.Add(lost + 1) // the dropped line carried the count of earlier drops
+		a.lost.Add(lost + uint64(len(events))) // the dropped line carried the count of earlier drops
 	}
 }
 
@@ -108,10 +171,13 @@ func appendFile(path string, text []byte) error {
 	return err
 }
 
-// Close writes the remaining lines. Record must not be called afterwards.
+// Close writes the remaining lines. Later events are dropped.
 func (a *Log) Close() {
 	if a != nil {
+		a.mu.Lock()
+		a.closed = true
 		close(a.lines)
+		a.mu.Unlock()
 		a.ended.Wait()
 	}
 }

@@ -11,7 +11,7 @@ import (
 func TestAuditCountsDroppedLines(t *testing.T) {
 	a := &Log{conf: config.Default(), lines: make(chan []byte, 1)}
 	for _, lost := range []uint64{0, 3, 0} {
-		record := func() { a.Record("denied", "", "ann", "get", "key") }
+		record := func() { a.Record(Event{Class: Denied, User: "ann", Command: "get"}) }
 		record()
 		var line entry
 		if err := json.Unmarshal(<-a.lines, &line); err != nil || line.Lost != lost {

@@ -179,7 +179,7 @@ func (c *Console) edit(s *session, r *http.Request) (any, error) {
 		return nil, errTooLong
 	}
 	key := string(req.Key)
-	return struct{}{}, c.withKey(r.Context(), s, req.DB, []string{"TYPE", key}, key, func(conn *wire.Conn, kind wire.Value) error {
+	err := c.withKey(r.Context(), s, req.DB, []string{"TYPE", key}, key, func(conn *wire.Conn, kind wire.Value) error {
 		if err := req.checkType(kind); err != nil {
 			return err
 		}
@@ -201,6 +201,12 @@ func (c *Console) edit(s *session, r *http.Request) (any, error) {
 		}
 		return err
 	})
+	operation := "edit"
+	if req.Op == "delete" {
+		operation = "delete"
+	}
+	c.audit(r.Context(), s, req.DB, operation, err, key)
+	return struct{}{}, err
 }
 
 // unchanged returns the element, or errChanged if it differs from the one that the page loaded.

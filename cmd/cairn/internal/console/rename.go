@@ -33,7 +33,7 @@ func (c *Console) rename(s *session, r *http.Request) (any, error) {
 	}
 	key := string(req.Key)
 	renamed := foundKey{Key: []byte(to), Word: human.Word(to), Type: req.Type, TTL: -1, Size: -1}
-	return renamed, c.withKey(r.Context(), s, req.DB, []string{"TYPE", key}, key, func(conn *wire.Conn, kind wire.Value) error {
+	err = c.withKey(r.Context(), s, req.DB, []string{"TYPE", key}, key, func(conn *wire.Conn, kind wire.Value) error {
 		if err := req.checkType(kind); err != nil || to == key {
 			return err
 		}
@@ -48,6 +48,8 @@ func (c *Console) rename(s *session, r *http.Request) (any, error) {
 		}
 		return err
 	})
+	c.audit(r.Context(), s, req.DB, "rename", err, key, to)
+	return renamed, err
 }
 
 // moveKey renames a key across slots. It deletes the original only if the copy is acknowledged and

@@ -41,16 +41,27 @@ func (s *session) flushNamespace(r *route, args [][]byte) error {
 	if len(args) > 2 || len(args) == 2 && !command.EqualFold(args[1], "sync") && !command.EqualFold(args[1], "async") {
 		return replyError(resp.ErrSyntax)
 	}
-	if err = s.confirmClient(); err == nil {
-		err = s.emptyNamespace()
+	if err = s.confirmClient(); err != nil {
+		return err
 	}
+	s.auditFlush(r, "started")
+	err = s.emptyNamespace()
 	if err == nil && r.Name == "flushall" {
 		err = s.emptyOtherDatabases()
 	}
-	if err == nil {
-		s.out.WriteString("+OK\r\n")
+	if err != nil {
+		s.auditFlush(r, "error")
+		return err
 	}
-	return err
+	s.auditFlush(r, "ok")
+	s.out.WriteString("+OK\r\n")
+	return nil
+}
+
+// auditFlush reports a flush to the audit log of the namespace's node, which sees only UNLINK.
+func (s *session) auditFlush(r *route, result string) {
+	args := append(words("CAIRN.AUDIT", r.Name, result), s.namespace.key([]byte("*")))
+	_, _ = s.fetch(&op{args: args, slot: s.namespace.slot}) // older nodes do not know the command
 }
 
 func (s *session) emptyNamespace() error {

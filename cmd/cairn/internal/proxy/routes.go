@@ -54,7 +54,7 @@ type rule struct {
 // rules covers the commands that newRoute cannot classify from their declarations.
 func rules() []rule {
 	return []rule{
-		{anywhere, nil, `ping echo time lolwut command acl|cat acl|genpass acl|whoami client|getname
+		{anywhere, nil, `ping echo time lolwut cairn.audit command acl|cat acl|genpass acl|whoami client|getname
 			module|list ft.config|get function|list function|dump`},
 		{everywhere, (*session).minimumOfAll, "lastsave cairn.waitsync"},
 		{everywhere, (*session).functionStats, "function|stats"},

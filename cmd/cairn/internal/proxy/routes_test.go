@@ -34,7 +34,8 @@ func TestEveryCommandHasARoute(t *testing.T) {
 func TestEveryCommandIsClassifiedForNamespaces(t *testing.T) {
 	shared := strings.Fields(`acl asking auth client cluster clusterscan command commandlog config discard echo exec function
 		hello hotkeys info lastsave latency lolwut module multi ping psubscribe publish pubsub punsubscribe quit readonly
-		readwrite reset role script select slowlog spublish subscribe time unsubscribe unwatch wait waitaof cairn.waitsync`)
+		readwrite reset role script select slowlog spublish subscribe time unsubscribe unwatch wait waitaof cairn.waitsync
+		cairn.audit`)
 	namesNoKey := strings.Fields("brpoplpush blmove blmovem bzmove")
 	special := byName(namespaceRules())
 	for cmd, r := range newCommands().routes {

@@ -8,7 +8,7 @@ import (
 
 // functionWrite are the flags of the subcommands that modify function libraries, which are
 // store-wide data.
-const functionWrite = command.Write | command.NoScript | command.World | command.Slow
+const functionWrite = command.Write | command.NoScript | command.World | command.Slow | command.Audited
 
 func functionRow(name string, arity int, flags command.Flags, run func(*command.Ctx), summary, complexity string, args ...arg.Doc) *command.Command {
 	return &command.Command{Name: "function|" + name, Arity: arity, Flags: flags, Run: run, Categories: []string{"scripting"}, Group: "scripting",

@@ -64,6 +64,38 @@ func (c *Client) Delete(ctx context.Context, s Selection) (Deleted, error) {
 	if err != nil {
 		return Deleted{}, err
 	}
+	c.auditDelete(ctx, s, "started")
+	deleted, err := c.deleteMatching(ctx, s, n)
+	result := "ok"
+	if err != nil || deleted.Denied > 0 {
+		result = "error"
+	}
+	c.auditDelete(ctx, s, result)
+	return deleted, err
+}
+
+// auditDelete reports a deletion to the audit log of each primary, even after an interrupt.
+func (c *Client) auditDelete(ctx context.Context, s Selection, result string) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), replyGrace)
+	defer cancel()
+	var reports sync.WaitGroup
+	reported := map[string]bool{"": true}
+	for slot, affected := range slotsOf(s.Match) {
+		if node := c.primaryOf(uint16(slot)); affected && !reported[node] {
+			reported[node] = true
+			reports.Go(func() {
+				// The deletion reports unreachable nodes, and older nodes do not know the command.
+				_ = c.use(ctx, node, s.DB, func(cn *remote.Conn) error {
+					_, err := cn.Do("CAIRN.AUDIT", "keys|delete", result, s.Match)
+					return err
+				})
+			})
+		}
+	}
+	reports.Wait()
+}
+
+func (c *Client) deleteMatching(ctx context.Context, s Selection, n keyspaceStats) (Deleted, error) {
 	d := &deletion{client: c, db: s.DB, limit: nodeLimit{rate: s.DeleteRate}, histories: map[string]*slotSet{}}
 	w, slots := c.newWalker(s, "SCAN", "DELETABLE"), slotsOf(s.Match)
 	w.total = n.within(slots).keys
