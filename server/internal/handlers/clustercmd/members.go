@@ -1,7 +1,6 @@
 package clustercmd
 
 import (
-	"errors"
 	"fmt"
 	"net"
 
@@ -101,7 +100,14 @@ func clusterReset(c *command.Ctx) {
 		return
 	}
 	n := c.Node
-	err := checkReset(n)
+	err := n.CheckReset(hard)
+	begin := func() error {
+		err := n.CheckReset(hard)
+		if err == nil {
+			n.BeginReset()
+		}
+		return err
+	}
 	switch {
 	case err != nil:
 		replyChange(c, err)
@@ -113,40 +119,29 @@ func clusterReset(c *command.Ctx) {
 			replica, err := n.Cluster.Leave(hard, func() error {
 				n.PinStore()
 				defer n.UnpinStore()
-				return checkReset(n)
+				return begin()
 			})
-			return finishReset(n, replica, err)
+			return finishReset(n, replica, hard, err)
 		})
 	default: // a primary, so only its keys need another check
 		var replica bool
-		withWorldLock(c, func() { replica, err = n.Cluster.Leave(hard, func() error { return checkReset(n) }) })
-		awaitChange(c, func() error { return finishReset(n, replica, err) })
+		withWorldLock(c, func() { replica, err = n.Cluster.Leave(hard, begin) })
+		awaitChange(c, func() error { return finishReset(n, replica, hard, err) })
 	}
-}
-
-// checkReset returns an error if this node is a primary with keys. The store must be pinned.
-func checkReset(n *node.Node) error {
-	if n.View().Self().Primary == "" && n.HasKeys() {
-		return errors.New("CLUSTER RESET can't be called with master nodes containing keys")
-	}
-	return nil
 }
 
 // finishReset deletes what the node had from its cluster, given the results of Cluster.Leave.
-func finishReset(n *node.Node, replica bool, err error) error {
+func finishReset(n *node.Node, replica, hard bool, err error) error {
 	if err == nil {
 		err = n.UserStore.Unshare()
 	}
 	if err == nil && n.Settings != nil {
 		err = n.Settings.Leave()
 	}
-	if err == nil && replica {
-		err = n.Empty()
-	}
 	if err != nil {
 		return err
 	}
-	return n.Search.ForgetTemporaries()
+	return n.FinishReset(replica, hard)
 }
 
 func clusterSaveConfig(c *command.Ctx) { replyChange(c, c.Node.Cluster.Save()) }
