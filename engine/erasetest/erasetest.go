@@ -39,7 +39,8 @@ func Require(t testing.TB, fs vfs.FS, dir string, markers ...string) {
 	}
 }
 
-// Forbid fails the test if any marker is in a file under dir. fs may be nil for the real file system.
+// Forbid fails the test if any marker is in a file under dir. fs may be nil for the real file
+// system.
 func Forbid(t testing.TB, fs vfs.FS, dir string, markers ...string) {
 	t.Helper()
 	const maxReports = 10
@@ -198,7 +199,8 @@ func readerOptions() (o sstable.ReaderOptions) {
 	return o
 }
 
-// searchTable searches the blocks, and then the keys, which the blocks hold without shared prefixes.
+// searchTable searches the blocks, and then the keys, which the blocks hold without shared
+// prefixes.
 func (s *searcher) searchTable(file []byte) error {
 	r, err := sstable.NewMemReader(file, readerOptions())
 	if err != nil {

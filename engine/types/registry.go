@@ -41,8 +41,8 @@ type Descriptor struct {
 	Digest func(d *Digest, t *engine.Txn, k engine.Key) error
 	// Spread, if set, implements engine.Options.Spread. Clients must not notice a difference.
 	Spread func(t *engine.Txn, k engine.Key, rec engine.Record) error
-	// Scrubber, if set, implements engine.Options.Scrubber. A type needs it if deleted data can stay
-	// inside a live value.
+	// Scrubber, if set, implements engine.Options.Scrubber. A type needs it if deleted data can
+	// stay inside a live value.
 	Scrubber func(rec engine.Record) engine.Scrubber
 	// AfterCopy, if set, is called when Copy has written an exact copy at k. It removes state that
 	// must not be duplicated, such as references to other keys. Digest must omit such state. Rename

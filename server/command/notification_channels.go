@@ -6,7 +6,8 @@ import "bytes"
 // notification names its key in the channel or in the message.
 
 // NotificationKind returns the kind of a channel of keyspace notifications, such as "keyspace", or
-// "" for any other channel. keyAt is the index at which the channel names a key, or 0 if it does not.
+// "" for any other channel. keyAt is the index at which the channel names a key, or 0 if it does
+// not.
 func NotificationKind(channel []byte) (kind string, keyAt int) {
 	name, reserved := bytes.CutPrefix(channel, []byte("__"))
 	if !reserved {

@@ -14,8 +14,8 @@ import (
 
 const forwardHeaderLen = 5
 
-// purgeHeader precedes the ID(8) in the announcement of a purge, which a primary sends in all modes.
-// Its length exceeds the message, so that a replica that does not know it discards it.
+// purgeHeader precedes the ID(8) in the announcement of a purge, which a primary sends in all
+// modes. Its length exceeds the message, so that a replica that does not know it discards it.
 var purgeHeader = []byte{0xff, 0xff, 0xff, 0xff, 0xff}
 
 // ForwardsMessages reports whether subscribers on another node may receive messages published here.

@@ -56,8 +56,9 @@ type Sampler struct {
 	// Walk calls fn for the elements with a hash in [from, to), in hash order, until fn returns
 	// false. A name is valid during the call.
 	Walk func(from, to uint64, fn func(hash uint32, name []byte) bool) error
-	// Pick, if not nil, is a shortcut for the elements of Walk. It returns a uniformly random one, or
-	// nil. Whether it returns nil must not depend on the element. A name is valid until the next call.
+	// Pick, if not nil, is a shortcut for the elements of Walk. It returns a uniformly random one,
+	// or nil. Whether it returns nil must not depend on the element. A name is valid until the next
+	// call.
 	Pick func() (name []byte, err error)
 	// Uneven is set if the hashes are likely to be uneven, so that a survey precedes the first draw.
 	Uneven bool

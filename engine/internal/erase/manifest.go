@@ -14,9 +14,9 @@ import (
 )
 
 // Pebble (2.1.7) cannot be asked to start a new MANIFEST. It does so when the MANIFEST exceeds both
-// Options.MaxManifestFileSize and the size of a list of the live files. For the duration of a flush,
-// a rotation changes Pebble's private copies of these two values. Pebble's mutex guards them, and
-// is held during the events of a flush.
+// Options.MaxManifestFileSize and the size of a list of the live files. For the duration of a
+// flush, a rotation changes Pebble's private copies of these two values. Pebble's mutex guards
+// them, and is held during the events of a flush.
 type rotation struct {
 	options *pebble.Options
 	helper  *record.RotationHelper

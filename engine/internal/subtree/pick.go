@@ -16,8 +16,8 @@ const (
 )
 
 // Pick returns a uniformly random one of the count sub-keys in the range, in constant time. It
-// fails unless the sources are one tree and the transaction's point writes, and sometimes by chance.
-// A failure favors no sub-key, so the caller may draw in another way.
+// fails unless the sources are one tree and the transaction's point writes, and sometimes by
+// chance. A failure favors no sub-key, so the caller may draw in another way.
 //
 // Each visible sub-key has one ticket: that of its own write if it has one, else that in the tree.
 func (w *Iter) Pick(count int64, rng *rand.Rand) (sub []byte, ok bool) {

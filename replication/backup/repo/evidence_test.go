@@ -140,8 +140,8 @@ func TestLostBackupCanBeReleased(t *testing.T) {
 	}
 }
 
-// TestReleaseLostBackupWhoseNameIsReused checks that the command that a prune names unblocks it, and
-// does not release the intact backup.
+// TestReleaseLostBackupWhoseNameIsReused checks that the command that a prune names unblocks it,
+// and does not release the intact backup.
 func TestReleaseLostBackupWhoseNameIsReused(t *testing.T) {
 	t.Parallel()
 	for _, lost := range []string{cutDir, snapshotDir} {
@@ -169,8 +169,8 @@ func TestReleaseLostBackupWhoseNameIsReused(t *testing.T) {
 	}
 }
 
-// TestKeptBackupOfRemovedShard checks that a line whose heads have expired does not retain the files
-// of other lines.
+// TestKeptBackupOfRemovedShard checks that a line whose heads have expired does not retain the
+// files of other lines.
 func TestKeptBackupOfRemovedShard(t *testing.T) {
 	t.Parallel()
 	for _, hasMap := range []bool{true, false} {

@@ -25,8 +25,9 @@ const (
 	maxPurgeRequests = 5
 )
 
-// Purge erases deleted data from all nodes of a cluster, or from a standalone node and its replicas.
-// The nodes do the work, and continue if the command ends; see package server/internal/purge.
+// Purge erases deleted data from all nodes of a cluster, or from a standalone node and its
+// replicas. The nodes do the work, and continue if the command ends; see package
+// server/internal/purge.
 type Purge struct {
 	Client Client
 	// Wait is how long a member may be unreachable or disconnected from its primary.

@@ -54,7 +54,8 @@ type PurgedBackups struct {
 	Exceptions []string  `json:"exceptions"`
 }
 
-// describe returns the number of confirmations, and the state of the member that is furthest behind.
+// describe returns the number of confirmations, and the state of the member that is furthest
+// behind.
 func (p *Purge) describe() string {
 	pending := slices.DeleteFunc(slices.Clone(p.members), p.confirmed)
 	count := fmt.Sprintf("%d of %d confirmed", len(p.members)-len(pending), len(p.members))

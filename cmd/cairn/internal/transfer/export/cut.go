@@ -220,8 +220,9 @@ func (c *cut) markPaused(ctx context.Context) (paused bool, err error) {
 	return begun == nil && ended == nil, err
 }
 
-// assignSlots fails unless each covered slot has exactly one owner, and the target of its key-by-key
-// migration is in the cut. It adds a missing target, which may own no slots, for the next try.
+// assignSlots fails unless each covered slot has exactly one owner, and the target of its
+// key-by-key migration is in the cut. It adds a missing target, which may own no slots, for the
+// next try.
 func (c *cut) assignSlots() error {
 	for _, s := range c.shards {
 		s.slots = slotmap.Set{}

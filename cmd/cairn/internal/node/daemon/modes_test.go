@@ -1,4 +1,4 @@
-package datadir
+package daemon
 
 import (
 	"errors"
@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/cairndb/cairn/cmd/cairn/internal/node/datadir"
 	"github.com/cairndb/cairn/server/config"
 )
 
@@ -18,16 +19,16 @@ func TestSocketInNewDirectoryStaysReachable(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := errors.Join(Create(conf), os.Mkdir(filepath.Join(dir, "store"), 0o755)); err != nil {
+	if err := errors.Join(datadir.Create(conf), os.Mkdir(filepath.Join(dir, "store"), 0o755)); err != nil {
 		t.Fatal(err)
 	}
-	Restrict(conf, slog.New(slog.DiscardHandler))
-	for name, want := range map[string]fs.FileMode{".": otherSearch, "store": 0} {
+	datadir.Restrict(conf, slog.New(slog.DiscardHandler))
+	for name, want := range map[string]fs.FileMode{".": 0o001, "store": 0} {
 		info, err := os.Stat(filepath.Join(dir, name))
 		if err != nil {
 			t.Fatal(err)
 		}
-		if info.Mode()&otherAccess != want {
+		if info.Mode()&0o007 != want {
 			t.Errorf("%s has mode %v", name, info.Mode())
 		}
 	}
