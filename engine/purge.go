@@ -231,6 +231,11 @@ func (p *purge) flush() error {
 // erase completes a purge that covers offset.
 func (p *purge) erase(offset Offset, began time.Time) error {
 	s := p.s
+	if paths, err := s.dir.RepairedLogs(); err != nil {
+		return err
+	} else if len(paths) > 0 {
+		return fmt.Errorf("%s may hold deleted data, but also the only copy of a write: move or delete it", paths[0])
+	}
 	if err := p.await("the primary's deletions", func() (bool, error) { return s.log.End() >= offset, nil }); err != nil {
 		return err
 	}

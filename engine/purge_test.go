@@ -259,13 +259,24 @@ func TestPurgeWaitsForReaders(t *testing.T) {
 
 func TestPurgeRemovesLeftovers(t *testing.T) {
 	pt := newPurgeTest(t)
-	for _, dir := range []string{"log-damaged-auto-1", "log-damaged-20270101T000000", "spill", "store.old", "store.new", "log.new", "resync"} {
+	for _, dir := range []string{"log-damaged-auto-1", "spill", "store.old", "store.new", "log.new", "resync"} {
 		pt.must(pt.fs.MkdirAll("d/"+dir, 0o700))
 		pt.must(fsutil.WriteFile(pt.fs, "d/"+dir+"/file", []byte(pt.marker())))
 	}
 	erasetest.Require(t, pt.fs, "d", pt.gone...)
 	pt.purge()
 	pt.verify()
+}
+
+func TestPurgeKeepsLogOfManualRepair(t *testing.T) {
+	pt := newPurgeTest(t)
+	const dir = "d/log-damaged-20270101T000000"
+	pt.must(pt.fs.MkdirAll(dir, 0o700))
+	if _, err := pt.s.Purge(t.Context(), nil); err == nil || !strings.Contains(err.Error(), dir) {
+		t.Errorf("got %v, want an error that names %s", err, dir)
+	}
+	_, err := pt.fs.Stat(dir)
+	pt.must(err)
 }
 
 // A crash or a cancellation interrupts the purge at each of its reports in turn.

@@ -24,15 +24,27 @@ func (d Dir) Staged() (paths []string) {
 }
 
 // Leftovers returns the paths of the copies of data that the store never reads: the segments that
-// log repairs have preserved, the files of a replaced store, and temporary files.
+// automatic log repairs have cut off, the files of a replaced store, and temporary files.
 func (d Dir) Leftovers() ([]string, error) {
 	names, err := d.FS.List(d.Path)
-	names = slices.DeleteFunc(names, func(name string) bool { return name != OldStoreDir && !strings.HasPrefix(name, DamagedLogPrefix) })
+	names = slices.DeleteFunc(names, func(name string) bool { return name != OldStoreDir && !strings.HasPrefix(name, cutLogPrefix) })
 	paths, spillErr := d.entries(SpillDir)
 	for _, name := range names {
 		paths = append(paths, d.Join(name))
 	}
 	return paths, errors.Join(err, spillErr)
+}
+
+// RepairedLogs returns the paths of the directories in which manual log repairs have preserved the
+// log. They may hold the only copy of a write.
+func (d Dir) RepairedLogs() (paths []string, err error) {
+	names, err := d.FS.List(d.Path)
+	for _, name := range names {
+		if strings.HasPrefix(name, DamagedLogPrefix) && !strings.HasPrefix(name, cutLogPrefix) {
+			paths = append(paths, d.Join(name))
+		}
+	}
+	return paths, err
 }
 
 // entries returns the paths in a subdirectory, which need not exist.

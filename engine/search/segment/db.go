@@ -189,6 +189,8 @@ func (db *DB) pebbleOptions(fs vfs.FS) *pebble.Options {
 			DataCorruption:  func(i pebble.DataCorruptionInfo) { db.setCorrupted(fmt.Errorf("%s: %w", i.Path, i.Details)) },
 		},
 	}
+	// Without a WAL, an ingestion that waits behind the memtable of a purge would not be durable.
+	po.Experimental.DisableIngestAsFlushable = func() bool { return true }
 	po.ApplyCompressionSettings(func() pebble.DBCompressionSettings { return pebble.DBCompressionFastest })
 	for i := range po.Levels {
 		po.Levels[i].BlockSize = 8 << 10

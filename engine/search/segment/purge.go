@@ -3,12 +3,17 @@ package segment
 import (
 	"cmp"
 	"context"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/cairndb/cairn/engine/internal/erase"
 	"github.com/cairndb/cairn/engine/search/ann"
+	"github.com/cairndb/cairn/engine/wake"
 )
+
+// purgePoll is how often a purge checks that the DB is still usable.
+const purgePoll = 20 * time.Millisecond
 
 // HasOrigins reports whether any vector field of the segment has an origin; see ann.HasOrigins.
 func (d *Disk) HasOrigins() (bool, error) {
@@ -30,6 +35,7 @@ func (db *DB) Purge(ctx context.Context) error {
 	defer db.leave()
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
+	go db.cancelWhenUnusable(ctx, cancel)
 	state, err := db.eraser.Begin(db.pebble, func() error { return nil }) // all data is ingested
 	if err != nil {
 		return db.result(err)
@@ -37,15 +43,21 @@ func (db *DB) Purge(ctx context.Context) error {
 	err = db.eraser.Run(ctx, erase.Target{
 		DB: db.pebble, FS: db.o.FS, Dir: db.verifier.Dir, Reader: db.verifier.Reader,
 		Write: db.writeBatch, UnusedKey: deadKey(0), // segment IDs start at 1
-		Progress: func(_, _ int64, _ string) {
-			if db.closing.Load() { // Close is waiting for this call
-				cancel(ErrClosed)
-			} else if err := db.Failed(); err != nil {
-				cancel(err)
-			}
-		},
+		Progress: func(_, _ int64, _ string) {},
 	}, state)
 	return cmp.Or(context.Cause(ctx), db.result(err))
+}
+
+// cancelWhenUnusable ends a purge that Close is waiting for, or whose flushes Pebble would retry
+// indefinitely.
+func (db *DB) cancelWhenUnusable(ctx context.Context, cancel context.CancelCauseFunc) {
+	for wake.Sleep(ctx, purgePoll) == nil {
+		if db.closing.Load() {
+			cancel(ErrClosed)
+		} else if err := db.Failed(); err != nil {
+			cancel(err)
+		}
+	}
 }
 
 // writeBatch implements erase.Target.Write.

@@ -155,7 +155,7 @@ func (g *collector) markHistories() {
 				// The snapshots of an idle shard end at the same offset, but must still expire: the
 				// older ones may have files from before a purge.
 				s := &h.snapshots[j]
-				superseded := ok && base != nil && s.Until == base.Until && s.Wall < min(base.Wall, g.horizon)
+				superseded := ok && base != nil && s.Until == base.Until && s.Wall < base.Wall && g.isRepeatedByHorizon(h, s)
 				if s.Until >= limit.MinOffset && s.Until <= h.termEnd(s.Term) && !superseded {
 					g.markSnapshot(h, s, s.Until)
 				}
@@ -168,6 +168,15 @@ func (g *collector) markHistories() {
 			g.markLog(h, from, h.end)
 		}
 	}
+}
+
+// isRepeatedByHorizon reports whether a later snapshot has the state of s, and can restore it at
+// the horizon.
+func (g *collector) isRepeatedByHorizon(h *history, s *ListedSnapshot) bool {
+	return slices.ContainsFunc(h.snapshots, func(t ListedSnapshot) bool {
+		usable := t.Until <= h.termEnd(t.Term) && h.has(t.Start, t.Until)
+		return usable && t.Until == s.Until && t.Wall > s.Wall && t.Wall <= g.horizon
+	})
 }
 
 // markIncompleteBase marks the newest snapshot before a limit that the listed objects do not reach,
