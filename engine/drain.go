@@ -123,6 +123,21 @@ func (d *drainer) drain() error {
 	return nil
 }
 
+// recordDrained makes Pebble's applied offset reach drained. It lags while only term records follow
+// it, because recovery counts those as drained without writing to Pebble.
+func (d *drainer) recordDrained() error {
+	s := d.s
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	applied, err := s.db.AppliedOffset(false)
+	if err = cmp.Or(err, s.failure.Err(), d.err); err != nil || applied >= d.drained.Load() {
+		return err
+	}
+	b := s.db.NewBatch()
+	defer func() { _ = b.Close() }()
+	return s.db.ApplyAt(b, keys.AppliedKey, d.drained.Load())
+}
+
 // drainHot drains the slots that have more unsaved records than a scan should have to sort.
 func (d *drainer) drainHot() error {
 	s := d.s

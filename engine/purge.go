@@ -219,7 +219,13 @@ func (p *purge) takeTurn() (bool, error) {
 // flush is Store.Flush, whose drain cannot be canceled.
 func (p *purge) flush() error {
 	done := make(chan error, 1)
-	p.s.workers.Go(func() { done <- p.s.Flush(p.ctx) })
+	p.s.workers.Go(func() {
+		err := p.s.drainer.recordDrained()
+		if err == nil {
+			err = p.s.Flush(p.ctx)
+		}
+		done <- err
+	})
 	select {
 	case err := <-done:
 		return err

@@ -268,6 +268,18 @@ func TestPurgeRemovesLeftovers(t *testing.T) {
 	pt.verify()
 }
 
+// After a restart, the log ends with a term record, which recovery does not apply to Pebble.
+func TestPurgeWithoutWritesSinceRestart(t *testing.T) {
+	pt := newPurgeTest(t)
+	pt.reopen(pt.fs)
+	pt.purge()
+	pt.fill(10)()
+	pt.reopen(pt.fs)
+	pt.reopen(pt.fs)
+	pt.purge()
+	pt.verify()
+}
+
 func TestPurgeKeepsLogOfManualRepair(t *testing.T) {
 	pt := newPurgeTest(t)
 	const dir = "d/log-damaged-20270101T000000"
