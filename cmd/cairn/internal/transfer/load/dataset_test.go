@@ -196,7 +196,7 @@ func TestDerivedIndexChangesNoValueUnasked(t *testing.T) {
 		"id,n\n1,2.5\n2,\n":                             "",
 	} {
 		o := withKey("k:{id}", "")
-		o.Index = "i"
+		o.Mapping.Index = "i"
 		if want != "" {
 			got, _, err := mapFile(o, content)
 			if wantError(t, err, want); len(got) > 0 || !errors.As(err, new(*loss.Error)) {
