@@ -42,7 +42,7 @@ func mapFile(o DatasetOptions, content string) (commands [][]string, report []st
 	defer d.Close()
 	d.Add("f", strings.NewReader(content))
 	d.OnKey = func(write []string) { commands = append(commands, write) }
-	if err = d.Examine(func(int64) {}); d.Index() != nil {
+	if err = d.Examine(func(int64) {}); err == nil && d.Index() != nil {
 		commands = append(commands, d.Index())
 		_, err = schema.Parse(d.Index()[2:])
 	}
@@ -195,7 +195,7 @@ func TestDerivedIndexChangesNoValueUnasked(t *testing.T) {
 		"id,embedding\n1,\"[0.10000000149011612,1]\"\n": "",
 		"id,n\n1,2.5\n2,\n":                             "",
 	} {
-		o := withKey("k:{id}", "")
+		o := withKey("k:#{id}", "")
 		o.Mapping.Index = "i"
 		if want != "" {
 			got, _, err := mapFile(o, content)
