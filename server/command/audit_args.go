@@ -90,12 +90,12 @@ var ruleWords = strings.Fields(`on off nopass resetpass reset clearselectors san
 // auditRule returns an argument of ACL SETUSER. Of a password or a hash, it keeps the operator,
 // which shows whether one was added or removed.
 func auditRule(text string, isUser bool) string {
-	if text != "" && strings.Contains("><#!", text[:1]) {
+	if text != "" && strings.ContainsAny(text[:1], "><#!") {
 		return text[:1] + redactedArg
 	}
 	for i, word := range strings.Fields(text) { // a selector has several rules
 		word = strings.ToLower(strings.Trim(word, "()"))
-		public := word == "" || isUser && i == 0 || strings.Contains("~%&+-", word[:1]) ||
+		public := word == "" || isUser && i == 0 || strings.ContainsAny(word[:1], "~%&+-") ||
 			strings.HasPrefix(word, "db=") || slices.Contains(ruleWords, word)
 		if !public {
 			return redactedArg

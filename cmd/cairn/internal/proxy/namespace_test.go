@@ -102,7 +102,7 @@ func testNamespaceEvents(t *testing.T, f fixture) {
 func TestNamespaceHidesOtherKeyNames(t *testing.T) {
 	testnode.Parallel(t)
 	p := fixture{nodes: []*testnode.Node{testnode.StartCairn(t)}}.startNamespaces(t)
-	for _, channel := range strings.Fields(`__keyspace@0__:{r}secret __keyspace@0__:secret __subkeyspace@0__:secret
+	for channel := range strings.FieldsSeq(`__keyspace@0__:{r}secret __keyspace@0__:secret __subkeyspace@0__:secret
 		__subkeyspaceitem@0__:secret __subkeyspaceevent@0__:hset|secret plain`) {
 		connect(t, p.addr).play("SUBSCRIBE " + channel + " => [subscribe ...]")
 	}

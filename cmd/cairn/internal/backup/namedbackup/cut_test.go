@@ -6,11 +6,11 @@ import (
 	"io"
 	"net"
 	"testing"
-	"testing/synctest"
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/cli/loss"
 	"github.com/cairndb/cairn/replication/backup/repo"
 	"github.com/cairndb/cairn/server/wire"
+	"github.com/cairndb/cairn/tools/bubble"
 )
 
 // TestCheckCut checks that a cut must include every shard that owns slots, and both sides of each
@@ -62,7 +62,7 @@ func slowPrimary(t *testing.T) *wire.Conn {
 
 func TestInexactCutNeedsOption(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		b := &clusterBackup{shards: []*shardBackup{{primary: slowPrimary(t), members: []string{"primary"}}}}
 		var result Result
 		err := b.cut(t.Context(), &result)
