@@ -106,7 +106,6 @@ type Node struct {
 	Healer *heal.Healer
 	// Purger erases deleted data, once StartPurger has been called.
 	Purger *purge.Purger
-	reset  resetState
 	// Backup archives the store's history. It is nil unless backup-url is set.
 	Backup *backup.Manager
 	// StoreOptions returns the options for reopening the store when it is replaced; it is nil if
@@ -237,7 +236,6 @@ func New(o Options) *Node {
 	n.newSearch(o.SearchMemory, o.SearchDocumentMemory) // before replication, which reports to it
 	n.Rollbacks = rollback.Open(rollback.Options{FS: n.fs, Dir: o.Config.Dir(), Limits: o.Config.RollbackLimits, Logger: o.Logger})
 	n.newPurger()
-	n.loadResetState()
 	n.Replication = newReplication(n)
 	n.Healer = n.newHealer()
 	n.Events = &Events{node: n}

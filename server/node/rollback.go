@@ -18,7 +18,7 @@ func (r *Replication) guardTail() {
 	n.Go(func() {
 		for wake.Sleep(n.ctx, tailInterval) == nil {
 			primary := n.View().Self().Primary == ""
-			if linked, _ := r.Link(); linked || primary && n.Cluster.Serving() || n.ResetState() == ResetErasing {
+			if linked, _ := r.Link(); linked || primary && n.Cluster.Serving() {
 				r.ReleaseTail()
 			} else if primary {
 				r.HoldTail()

@@ -1,6 +1,7 @@
 package clustercmd
 
 import (
+	"errors"
 	"fmt"
 	"net"
 
@@ -100,14 +101,7 @@ func clusterReset(c *command.Ctx) {
 		return
 	}
 	n := c.Node
-	err := n.CheckReset(hard)
-	begin := func() error {
-		err := n.CheckReset(hard)
-		if err == nil {
-			n.BeginReset()
-		}
-		return err
-	}
+	err := checkReset(n)
 	switch {
 	case err != nil:
 		replyChange(c, err)
@@ -119,29 +113,40 @@ func clusterReset(c *command.Ctx) {
 			replica, err := n.Cluster.Leave(hard, func() error {
 				n.PinStore()
 				defer n.UnpinStore()
-				return begin()
+				return checkReset(n)
 			})
-			return finishReset(n, replica, hard, err)
+			return finishReset(n, replica, err)
 		})
 	default: // a primary, so only its keys need another check
 		var replica bool
-		withWorldLock(c, func() { replica, err = n.Cluster.Leave(hard, begin) })
-		awaitChange(c, func() error { return finishReset(n, replica, hard, err) })
+		withWorldLock(c, func() { replica, err = n.Cluster.Leave(hard, func() error { return checkReset(n) }) })
+		awaitChange(c, func() error { return finishReset(n, replica, err) })
 	}
 }
 
+// checkReset returns an error if this node is a primary with keys. The store must be pinned.
+func checkReset(n *node.Node) error {
+	if n.View().Self().Primary == "" && n.HasKeys() {
+		return errors.New("CLUSTER RESET can't be called with master nodes containing keys")
+	}
+	return nil
+}
+
 // finishReset deletes what the node had from its cluster, given the results of Cluster.Leave.
-func finishReset(n *node.Node, replica, hard bool, err error) error {
+func finishReset(n *node.Node, replica bool, err error) error {
 	if err == nil {
 		err = n.UserStore.Unshare()
 	}
 	if err == nil && n.Settings != nil {
 		err = n.Settings.Leave()
 	}
+	if err == nil && replica {
+		err = n.Empty()
+	}
 	if err != nil {
 		return err
 	}
-	return n.FinishReset(replica, hard)
+	return n.Search.ForgetTemporaries()
 }
 
 func clusterSaveConfig(c *command.Ctx) { replyChange(c, c.Node.Cluster.Save()) }

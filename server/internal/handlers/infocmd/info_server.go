@@ -57,9 +57,6 @@ func infoServer(n *node.Node, w *infoWriter) {
 	if names := n.Config.PendingRestart(); len(names) > 0 {
 		w.field("config_pending_restart", strings.Join(names, ","))
 	}
-	if n.Cluster != nil {
-		w.field("reset_state", n.ResetState())
-	}
 	w.flag("io_threads_active", n.Config.IOThreads() > 1)
 	w.field("availability_zone", n.Config.AvailabilityZone())
 	w.field("host_label", n.Config.ClusterHostLabel())

@@ -53,7 +53,6 @@ func (v *view) holder(n *node) *node {
 
 // checkCopies records the reasons why a leaving node may have the last intact copy of some data.
 func (o *Operator) checkCopies(p *Plan, v *view, n *node, leaving []*node) {
-	o.checkRollbacks(p, n)
 	primary := v.holder(n)
 	if primary == nil {
 		// The replica of a drained primary may not have applied the drop of the slots yet.
