@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -24,10 +25,15 @@ func TestDataDirReplaced(t *testing.T) {
 	if v, err := old.Do("SET", "of", "old"); err != nil || v.IsError() {
 		t.Fatal(v, err)
 	}
-	if err := os.Rename(path, aside); err != nil {
+	// The old node would recreate its log in a directory that has no version file yet, and the
+	// replacement would then refuse to start.
+	if err := errors.Join(old.Pause(), os.Rename(path, aside)); err != nil {
 		t.Fatal(err)
 	}
 	replacement := start(path)
+	if err := old.Resume(); err != nil {
+		t.Fatal(err)
+	}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	if err := old.Wait(ctx); err == nil || !strings.Contains(old.Log(), "was replaced by another directory") {
