@@ -46,6 +46,11 @@ func (p Part) files() (dir, pattern string) {
 	return "store", "*.sst"
 }
 
+// quietLogger drops Pebble's informational messages.
+type quietLogger struct{ pebble.Logger }
+
+func (quietLogger) Infof(string, ...any) {}
+
 // StoreOptions returns the options with which Pebble opens a node's store without the engine.
 func StoreOptions() *pebble.Options {
 	comparer := *pebble.DefaultComparer
@@ -54,6 +59,7 @@ func StoreOptions() *pebble.Options {
 	o := &pebble.Options{
 		Comparer: &comparer, KeySchema: schema.Name, KeySchemas: sstable.MakeKeySchemas(&schema),
 		FormatMajorVersion: pebble.FormatValueSeparation, DisableWAL: true, DisableAutomaticCompactions: true, ErrorIfNotExists: true,
+		Logger: quietLogger{pebble.DefaultLogger},
 	}
 	o.EnsureDefaults()
 	return o

@@ -108,16 +108,9 @@ func (r *record) changeElement() error {
 	return errors.Join(errors.New("the key has no sub-keys"), it.Error())
 }
 
-// quietLogger drops Pebble's informational messages.
-type quietLogger struct{ pebble.Logger }
-
-func (quietLogger) Infof(string, ...any) {}
-
 // plant applies differences[i] to names[i], in the data directory of a node that has shut down.
 func plant(dir string, names []string) (err error) {
-	o := durability.StoreOptions()
-	o.Logger = quietLogger{o.Logger}
-	db, err := pebble.Open(filepath.Join(dir, "store"), o)
+	db, err := pebble.Open(filepath.Join(dir, "store"), durability.StoreOptions())
 	if err != nil {
 		return err
 	}

@@ -9,11 +9,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2"
+
 	"github.com/cairndb/cairn/cmd/cairn/internal/operate/lifecycle"
-	"github.com/cairndb/cairn/engine/fsutil"
+	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/replication/backup/bucket"
 	"github.com/cairndb/cairn/replication/backup/repo"
 	"github.com/cairndb/cairn/server/wire"
+	"github.com/cairndb/cairn/tools/durability"
 	"github.com/cairndb/cairn/tools/poll"
 )
 
@@ -241,25 +244,43 @@ func TestDownReplicaStaysWhileTheArchiveLacksLog(t *testing.T) {
 	}
 }
 
+// loseKey deletes a key from the store of a stopped node, as a bug would: all checksums stay valid.
+func loseKey(t *testing.T, n *Node, name string) {
+	t.Helper()
+	o := durability.StoreOptions()
+	o.FS = n.Disk
+	db, err := pebble.Open(DataDir+"/store", o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	key := keys.AppendMeta(nil, keys.Slot([]byte(name)), 0, []byte(name))
+	if err := errors.Join(db.Delete(key, pebble.NoSync), db.Flush(), db.Close()); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// The data must really differ, because a primary compares such slots again and clears a false
+// verdict.
 func TestDifferingReplicaTakesNoSnapshot(t *testing.T) {
 	skipVariant(t)
 	Run(t, func(t *testing.T, s *Sim) {
 		nodes := oneShard(t, s, 2, 3, newBackupStorage(t).args()...)
 		primary, replica := nodes[0], nodes[1]
+		storeOldKey(t, primary, 1)
 		awaitArchived(t, primary)
+		replica.Stop()
+		loseKey(t, replica, tagIn(0))
+		replica.Start()
+		awaitHealthy(t, nodes, 1)
 		takesSnapshots := func(n *Node) bool { return do(t, n, "CAIRN.CUT", "SNAPSHOT") == "1" }
 		poll.Within(t, "the replica takes the snapshots", time.Minute, func() bool { return takesSnapshots(replica) })
-		others := []string{idOf(t, replica), ""}
-		replica.Stop()
-		primary.Stop()
-		for i, n := range []*Node{primary, replica} {
-			verdict := `{"created": "2000-01-01T00:00:00Z", "differences": [{"id": "` + others[i] + `", "slots": "7"}]}`
-			if err := fsutil.ReplaceFile(n.Disk, DataDir+"/scrub.json", []byte(verdict)); err != nil {
-				t.Fatal(err)
-			}
-			n.Start()
+
+		do(t, primary, "CAIRN.SCRUB", "START")
+		for _, n := range nodes[:2] {
+			poll.Within(t, n.String()+" knows of the difference", time.Minute, func() bool {
+				return info(t, n, "engine", "scrub_different_slots") == "1"
+			})
 		}
-		awaitHealthy(t, nodes, 1)
 		if onPrimary, onReplica := takesSnapshots(primary), takesSnapshots(replica); !onPrimary || onReplica {
 			t.Errorf("got snapshots by the primary: %v, and by the replica: %v, want only the first", onPrimary, onReplica)
 		}
