@@ -83,6 +83,9 @@ func (c *Cluster) PromotionBlocked() (reason, override string) {
 		override = "takeover"
 	}
 	currency := t.Currency(st)
+	if t.AwaitsMembership() {
+		currency = policy.Unconfirmed
+	}
 	if set := t.Settings(); set.ReplicaNoFailover && set.ReplicationAcks == 0 { // never joins the set
 		currency = policy.Current
 	}

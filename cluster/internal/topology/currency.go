@@ -135,6 +135,13 @@ func (t *Table) Currency(st replication.Status) policy.Currency {
 	return e.Currency()
 }
 
+// AwaitsMembership reports whether this node is a replica that the Raft group's table does not list
+// as one. Its primary does not wait for it, and no election considers it.
+func (t *Table) AwaitsMembership() bool {
+	s := t.ShardOf(t.self)
+	return t.Formed() && t.isReplica(t.self) && (s == nil || s.Primary == t.self)
+}
+
 // MarkStopped records whether this node, which is shutting down, may lack writes that neither the
 // in-sync set nor gossip will reveal. announced is the epoch of the primary that has agreed to
 // release no write without it, or 0.

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cairndb/cairn/server/wire"
 	"github.com/cairndb/cairn/tools/poll"
 )
 
@@ -89,5 +90,27 @@ func TestTakeoverLosesInSync(t *testing.T) {
 		w = startWriter(t, nodes, "b")
 		w.progress(100)
 		w.checkNothingLost()
+	})
+}
+
+// A new node can replicate before the Raft group has added it to the shard. It must not appear
+// ready for a failover until it is.
+func TestUnblockedNewReplicaIsElected(t *testing.T) {
+	skipVariant(t)
+	Run(t, func(t *testing.T, s *Sim) {
+		nodes := oneShard(t, s, 1, 2)
+		primary, added := nodes[0], s.StartNodes(1)[0]
+		storeOldKey(t, primary, 0)
+		for _, n := range nodes {
+			n.SlowDown(0, 300*time.Millisecond)
+		}
+		follow(t, added, primary)
+		poll.Until(t, "the replica appears ready", func() bool {
+			linked := info(t, added, "replication", "master_link_status") == "up"
+			fields := wire.Fields(do(t, added, "CLUSTER", "INFO"))
+			return linked && fields["cluster_group_state"] != "" && fields["cluster_promotion_blocked"] == ""
+		})
+		primary.Kill()
+		awaitRole(t, added, "master", time.Minute)
 	})
 }
