@@ -13,8 +13,8 @@ import (
 // View returns the current routing snapshot. It costs one atomic load.
 func (c *Cluster) View() *View { return c.views.Load() }
 
-// ViewChanged returns a channel that is signaled when a new view is published. It supports a single
-// receiver.
+// ViewChanged returns a channel that is closed when the next view is published. To miss no change,
+// call it before reading the view.
 func (c *Cluster) ViewChanged() <-chan struct{} { return c.views.Changed() }
 
 // Serving reports whether this node may serve the slots that it owns, under either its founding

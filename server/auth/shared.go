@@ -59,13 +59,6 @@ func (s *Store) Run(ctx context.Context) {
 	}
 }
 
-// MembershipChanged makes Run check for nodes that have joined or reconnected.
-func (s *Store) MembershipChanged() {
-	if s.peers != nil {
-		s.peers.MembershipChanged()
-	}
-}
-
 var errOpenBus = errors.New("anyone with access to the cluster bus could modify users: protect it with cluster-bus-secret or tls-cluster first")
 
 // Share applies the user changes that draft returns: first locally, and then on all reachable

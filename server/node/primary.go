@@ -36,7 +36,7 @@ const SwitchChannel = "+switch-master"
 // watchPrimary tracks the state of a single-shard cluster until the node stops.
 func (n *Node) watchPrimary() {
 	for {
-		last := n.sentinel.Load()
+		changed, last := n.Cluster.ViewChanged(), n.sentinel.Load()
 		if state := n.observeShard(last); state != nil {
 			n.sentinel.Store(state)
 			if name := n.Config.ClusterSentinelName(); name != "" && last != nil {
@@ -47,8 +47,7 @@ func (n *Node) watchPrimary() {
 			}
 		}
 		select {
-		case <-n.Cluster.ViewChanged():
-			n.UserStore.MembershipChanged()
+		case <-changed:
 		case <-n.ctx.Done():
 			return
 		}

@@ -35,26 +35,7 @@ func (n *Node) newPurger() {
 func (n *Node) StartPurger() {
 	n.Go(func() { n.Purger.Run(n.ctx) })
 	if n.Cluster != nil {
-		n.Go(n.spreadPurgeRequests)
-	}
-}
-
-// spreadPurgeRequests passes the latest request to the nodes that were absent.
-func (n *Node) spreadPurgeRequests() {
-	select {
-	case <-n.Purger.Requested():
-	case <-n.ctx.Done():
-		return
-	}
-	n.Go(func() { n.purgeRequests.Run(n.ctx) })
-	for {
-		changed := n.Cluster.ViewChanged()
-		n.purgeRequests.MembershipChanged()
-		select {
-		case <-changed:
-		case <-n.ctx.Done():
-			return
-		}
+		n.Go(func() { n.purgeRequests.Run(n.ctx) })
 	}
 }
 

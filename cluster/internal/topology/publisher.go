@@ -8,7 +8,6 @@ import (
 
 	"github.com/cairndb/cairn/cluster/gate"
 	"github.com/cairndb/cairn/cluster/slotmap"
-	"github.com/cairndb/cairn/engine/wake"
 )
 
 const (
@@ -37,16 +36,19 @@ type Publisher struct {
 	// suspended holds the slots that this node may lose, and expected those that it may gain. Both
 	// are copy-on-write.
 	suspended, expected []*Hold
-	// changed is signaled when a new view is published.
+	// changed is closed and replaced when a new view is published.
 	changed chan struct{}
 }
 
 // NewPublisher returns a Publisher without a view.
-func NewPublisher() *Publisher { return &Publisher{changed: make(chan struct{}, 1)} }
+func NewPublisher() *Publisher { return &Publisher{changed: make(chan struct{})} }
 
-// Changed returns a channel that is signaled when a new view is published. It supports a single
-// receiver.
-func (p *Publisher) Changed() <-chan struct{} { return p.changed }
+// Changed returns a channel that is closed when the next view is published.
+func (p *Publisher) Changed() <-chan struct{} {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.changed
+}
 
 // Load returns the current view.
 func (p *Publisher) Load() *View { return p.view.Load() }
@@ -61,7 +63,8 @@ func (p *Publisher) Store(v *View) {
 func (p *Publisher) publish(v *View) {
 	v.suspended, v.expected = p.suspended, p.expected
 	p.view.Store(v)
-	wake.Notify(p.changed)
+	close(p.changed)
+	p.changed = make(chan struct{})
 }
 
 // add publishes a hold on the slots.

@@ -1,6 +1,7 @@
 package topology
 
 import (
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -145,19 +146,32 @@ func TestGrantedWhileHeld(t *testing.T) {
 	readers.Wait()
 }
 
-// TestViewChanged checks that a receiver is woken once for any number of new views, and never
-// otherwise.
+// TestViewChanged checks that each new view wakes all receivers, and that nothing else does.
 func TestViewChanged(t *testing.T) {
 	t.Parallel()
 	b := emptyPublisher()
-	b.Store(new(View))
-	b.Release(b.Suspend(only(7)))
-	if len(b.changed) != 1 {
-		t.Error("the reader was not woken")
+	woken := func(changed <-chan struct{}) bool {
+		select {
+		case <-changed:
+			return true
+		default:
+			return false
+		}
 	}
-	<-b.changed
-	b.Load()
-	if len(b.changed) != 0 {
-		t.Error("the reader was woken spuriously")
+	for name, publish := range map[string]func(){
+		"Store":   func() { b.Store(new(View)) },
+		"Suspend": func() { b.Suspend(only(7)) },
+	} {
+		receivers := []<-chan struct{}{b.Changed(), b.Changed(), b.Changed()}
+		b.Load()
+		if slices.ContainsFunc(receivers, woken) {
+			t.Errorf("a receiver was woken before %s", name)
+		}
+		publish()
+		for i, changed := range receivers {
+			if !woken(changed) {
+				t.Errorf("%s did not wake receiver %d", name, i)
+			}
+		}
 	}
 }

@@ -103,7 +103,6 @@ type Purger struct {
 	started time.Time
 	// wakeWorker is notified of requests and announcements, and wakeKeeper of state to save.
 	wakeWorker, wakeKeeper chan struct{}
-	requested              chan struct{} // closed by the first request
 
 	saveMu wake.Mutex // precedes mu
 	saved  []byte
@@ -126,11 +125,9 @@ type Purger struct {
 func New(o Options) *Purger {
 	p := &Purger{
 		o: o, started: time.Now(), interrupt: func() {},
-		wakeWorker: make(chan struct{}, 1), wakeKeeper: make(chan struct{}, 1), requested: make(chan struct{}),
+		wakeWorker: make(chan struct{}, 1), wakeKeeper: make(chan struct{}, 1),
 	}
-	if p.load(); p.record.Requested > 0 {
-		close(p.requested)
-	}
+	p.load()
 	return p
 }
 
@@ -184,20 +181,12 @@ func (p *Purger) raise(id ID) (isNew bool) {
 	if id <= p.record.Requested {
 		return false
 	}
-	select {
-	case <-p.requested:
-	default:
-		close(p.requested)
-	}
 	p.record.Requested, p.failures, p.lastError = id, 0, ""
 	p.interrupt()
 	wake.Notify(p.wakeWorker)
 	wake.Notify(p.wakeKeeper)
 	return true
 }
-
-// Requested returns a channel that is closed once the node has any request to pass on.
-func (p *Purger) Requested() <-chan struct{} { return p.requested }
 
 // Announced receives the primary's announcement on a replica. It does not block.
 func (p *Purger) Announced(id ID) {

@@ -78,7 +78,6 @@ func (m *Manager) Run(ctx context.Context) {
 			joining = id
 			wg.Go(func() { m.join(ctx, id) })
 		}
-		m.peers.MembershipChanged()
 		select {
 		case <-changed:
 		case <-ctx.Done():

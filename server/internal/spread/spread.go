@@ -53,7 +53,7 @@ type Options struct {
 // Syncer synchronizes one state with the other nodes.
 type Syncer struct {
 	o    Options
-	wake chan struct{} // cluster membership may have changed
+	wake chan struct{} // pending has new entries
 
 	mu      sync.Mutex
 	pending map[slotmap.NodeID]bool // nodes to sync with
@@ -67,7 +67,7 @@ const (
 	syncConcurrency = 16
 	// membershipCheckDelay is the minimum time between two checks of cluster membership.
 	// syncRetryDelay is the delay before retrying a failed sync, and syncIdleInterval the
-	// time between syncs when nothing changes.
+	// time between syncs with a random node.
 	membershipCheckDelay = 100 * time.Millisecond
 	syncRetryDelay       = time.Second
 	syncIdleInterval     = time.Minute
@@ -78,16 +78,14 @@ const (
 	syncFanout   = 3
 )
 
-// New returns a Syncer. The caller must call Run, and pass incoming streams to Serve.
+// New returns a Syncer. The caller must pass incoming streams to Serve, and call Run even if it has
+// no state yet: other nodes do not retry a sync that this one has rejected while it was starting.
 func New(o Options) *Syncer {
 	if o.Saved == nil {
 		o.Saved = func(string) bool { return true }
 	}
 	return &Syncer{o: o, wake: make(chan struct{}, 1), pending: make(map[slotmap.NodeID]bool)}
 }
-
-// MembershipChanged makes Run check for nodes that have joined or reconnected.
-func (s *Syncer) MembershipChanged() { wake.Notify(s.wake) }
 
 // Push sends a local change to all reachable nodes, and leaves it to the run loop to retry failed
 // syncs.
@@ -138,7 +136,10 @@ func (s *Syncer) takePending() (ids []slotmap.NodeID) {
 // Run syncs with nodes that join, and periodically with others, until ctx is canceled.
 func (s *Syncer) Run(ctx context.Context) {
 	known := map[slotmap.NodeID]bool{}
+	idle := time.NewTicker(syncIdleInterval)
+	defer idle.Stop()
 	for {
+		changed := s.o.Cluster.ViewChanged()
 		peers := s.o.Cluster.Reachable()
 		now := make(map[slotmap.NodeID]bool, len(peers))
 		var joined []slotmap.NodeID
@@ -150,19 +151,19 @@ func (s *Syncer) Run(ctx context.Context) {
 		}
 		known = now
 		s.scheduleRandom(joined, maxJoinSyncs)
-		pause := syncIdleInterval
+		var retry <-chan time.Time
 		if !s.syncPending(ctx) {
-			pause = syncRetryDelay
+			retry = time.After(syncRetryDelay)
 		}
 		if wake.Sleep(ctx, membershipCheckDelay) != nil {
 			return
 		}
 		select {
+		case <-changed:
 		case <-s.wake:
-		case <-time.After(pause):
-			if pause == syncIdleInterval && len(peers) > 0 {
-				s.schedule(peers[rand.IntN(len(peers))])
-			}
+		case <-retry:
+		case <-idle.C:
+			s.scheduleRandom(peers, 1)
 		case <-ctx.Done():
 			return
 		}
