@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/tools/browser"
 	"github.com/cairndb/cairn/tools/poll"
 	"github.com/cairndb/cairn/tools/testnode"
@@ -370,11 +371,9 @@ func TestSearchAcrossTopologyChanges(t *testing.T) {
 	v := openConsole(t, Options{Open: true}, first.Addr())
 	const total = 300
 	for i := range total {
-		for _, n := range nodes[:2] { // the other one replies MOVED
-			if _, err := n.Do("SET", "user:"+strconv.Itoa(i), "1"); err != nil {
-				t.Fatal(err)
-			}
-		}
+		key := "user:" + strconv.Itoa(i)
+		// The owner can reply CLUSTERDOWN while the Raft group forms.
+		succeeds(nodes[keys.Slot([]byte(key))/(keys.Slots/2)], "SET", key, "1")
 	}
 	v.expect("CAIRN.ACL SETUSER ada on >secret ~* +@read +cluster|info", "OK")
 	b := tab{page, v}

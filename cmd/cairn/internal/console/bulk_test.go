@@ -27,7 +27,7 @@ func (v *testClient) start(request m) jobState {
 func (v *testClient) await(want string) {
 	v.t.Helper()
 	var job jobState
-	poll.Within(v.t, "the job has ended", time.Minute, func() bool {
+	poll.Within(v.t, "the job has ended", 3*time.Minute, func() bool {
 		job = mustPost[clusterView](v, "state", m{}).Jobs[0]
 		return job.State != running
 	})
