@@ -68,6 +68,12 @@ func (a *applier) runParts(batch []logrecord.Record) error {
 		counted[i] = a.parts[i].counted
 	}
 	a.s.counters.LoadAll(counted[:n])
+	// A scan skips a slot whose counters are empty, so IsImporting must hold until now.
+	for i := range n {
+		for _, slot := range a.parts[i].imported {
+			a.s.setImport(slot, a.s.slots[slot].importing)
+		}
+	}
 	return nil
 }
 
@@ -76,9 +82,10 @@ type applyPart struct {
 	a *applier
 	w recordcache.Writer
 	// pending holds a few operations, so that their CPU cache misses overlap.
-	pending []replicatedOp
-	counted []counters.Stored // the new counters
-	_       [64]byte          // keeps the parts in separate cache lines
+	pending  []replicatedOp
+	counted  []counters.Stored // the new counters
+	imported []uint16          // the slots whose import has ended
+	_        [64]byte          // keeps the parts in separate cache lines
 }
 
 type replicatedOp struct {
@@ -89,7 +96,7 @@ type replicatedOp struct {
 
 func (p *applyPart) run(a *applier, batch []logrecord.Record, slots slotPart) error {
 	s := a.s
-	p.a, p.w, p.counted = a, s.records.NewWriter(), p.counted[:0]
+	p.a, p.w, p.counted, p.imported = a, s.records.NewWriter(), p.counted[:0], p.imported[:0]
 	defer p.w.End()
 	for i := range batch {
 		r := &batch[i]
@@ -175,7 +182,7 @@ func (p *applyPart) publishOp(o *replicatedOp) error {
 	s := p.a.s
 	k, _ := keys.Parse(o.key)
 	if k.Kind == keys.KindImport || s.slots[k.Slot].importing != nil {
-		return p.a.publishImport(&k, o.kind, o.value)
+		return p.publishImport(&k, o.kind, o.value)
 	}
 	set := o.kind == pebble.InternalKeyKindSet
 	if v, ok := subtree.OwnerOfKey(o.key); ok {

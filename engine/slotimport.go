@@ -65,8 +65,8 @@ func (s *Store) Importing() (slots []uint16) {
 	return slots
 }
 
-// IsImporting reports whether a slot is being imported. It takes no lock, because dispatch calls it
-// for every command.
+// IsImporting reports whether a slot is being imported. It takes no lock. Once it returns false,
+// readers that take no locks see the imported keys too.
 func (s *Store) IsImporting(slot uint16) bool { return s.imports.marked[slot].Load() }
 
 // ImportedKeys returns the number of keys that a slot being imported will have, according to the
@@ -268,34 +268,35 @@ func (a *applier) resetSlotState(slots []uint16) {
 
 // publishImport applies an operation to the in-memory state of a slot whose import is starting or
 // in progress. The slot's lock and the publish lock must be held.
-func (a *applier) publishImport(p *keys.Parsed, kind pebble.InternalKeyKind, value []byte) error {
-	s := a.s
-	imp := s.slots[p.Slot].importing
+func (p *applyPart) publishImport(k *keys.Parsed, kind pebble.InternalKeyKind, value []byte) error {
+	s := p.a.s
+	imp := s.slots[k.Slot].importing
 	set := kind == pebble.InternalKeyKindSet
 	switch {
-	case p.Kind == keys.KindExpiry:
-		if set && (imp.earliest == 0 || p.ExpireAt < imp.earliest) {
-			imp.earliest = p.ExpireAt
+	case k.Kind == keys.KindExpiry:
+		if set && (imp.earliest == 0 || k.ExpireAt < imp.earliest) {
+			imp.earliest = k.ExpireAt
 		}
-	case p.Kind != keys.KindImport:
+	case k.Kind != keys.KindImport:
 	case set:
 		var c keys.Counters
 		if _, err := c.Decode(value); err != nil {
-			return fmt.Errorf("%w: slot %d: %w", ErrCorrupt, p.Slot, err)
+			return fmt.Errorf("%w: slot %d: %w", ErrCorrupt, k.Slot, err)
 		}
 		if imp == nil {
 			imp = &slotImport{}
-			s.setImport(p.Slot, imp)
+			s.setImport(k.Slot, imp)
 		}
 		imp.counters = c
 	case imp != nil:
-		s.setImport(p.Slot, nil)
+		s.slots[k.Slot].importing = nil
+		p.imported = append(p.imported, k.Slot)
 		if imp.earliest != 0 {
-			s.noteIndexed(p.Slot, imp.earliest)
+			s.noteIndexed(k.Slot, imp.earliest)
 		}
-		s.reclaimer.add(p.Slot)
-		s.records.NoteBypassed(p.Slot)
-		s.hooks.slotsChanged(p.Slot)
+		s.reclaimer.add(k.Slot)
+		s.records.NoteBypassed(k.Slot)
+		s.hooks.slotsChanged(k.Slot)
 	}
 	return nil
 }

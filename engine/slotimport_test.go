@@ -101,3 +101,46 @@ func TestImportRejects(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// TestImportEndsForSurveyAtOnce surveys slots while their import is being ended. A survey takes no
+// locks, so it must find the keys of every slot for which IsImporting is false.
+func TestImportEndsForSurveyAtOnce(t *testing.T) {
+	t.Parallel()
+	from, to := openTest(t, "from", testOptions(vfs.NewMem())), openTest(t, "to", testOptions(vfs.NewMem()))
+	succeeds := func(_ any, err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	var slots []uint16
+	for _, name := range []string{"a", "b"} {
+		mustSet(t, from, name, "v")
+		slots = append(slots, keys.Slot([]byte(name)))
+	}
+	succeeds(to.BeginImport(slots))
+	for _, slot := range slots {
+		succeeds(from.ExportSlot(t.Context(), slot, func(b SlotBatch) error {
+			_, err := to.Import(t.Context(), b)
+			return err
+		}))
+	}
+	check := func([]uint16) {
+		for _, slot := range slots {
+			if to.IsImporting(slot) {
+				continue
+			}
+			found := 0
+			r := SurveyRange{From: keys.Cursor(slot, 0), To: keys.Cursor(slot+1, 0), MaxKeys: 10, MaxBytes: 1 << 20}
+			if succeeds(to.NewTxn().Survey(r, func(*SurveyedKey) { found++ })); found != 1 {
+				t.Errorf("slot %d: got %d keys, want 1", slot, found)
+			}
+		}
+	}
+	to.OnSlotsChange(check)
+	succeeds(to.EndImport(slots))
+	if left := to.Importing(); len(left) > 0 {
+		t.Errorf("slots %v are still being imported", left)
+	}
+	check(nil)
+}
