@@ -292,7 +292,7 @@ func (p *purge) begin() (job purgeJob, err error) {
 		return job, err
 	}
 	job.Offset = segments[len(segments)-1].Start
-	job.Term = s.termBefore(job.Offset)
+	job.Term = s.TermBefore(job.Offset)
 	if job.Store, err = s.db.Eraser().Begin(s.db.DB, p.flush); err != nil {
 		return job, err
 	}

@@ -73,14 +73,15 @@ func (s *Store) covers(job *purgeJob, offset Offset) bool {
 	if job == nil || job.Offset < offset {
 		return false
 	}
-	sameHistory := job.Offset <= s.log.End() && job.Term == s.termBefore(job.Offset)
+	sameHistory := job.Offset <= s.log.End() && job.Term == s.TermBefore(job.Offset)
 	atBoundary := s.log.Start() >= job.Offset ||
 		slices.ContainsFunc(s.log.Segments(), func(seg wal.SegmentInfo) bool { return seg.Start == job.Offset })
 	return sameHistory && atBoundary
 }
 
-// termBefore returns the ID of the term of the record that ends at off.
-func (s *Store) termBefore(off Offset) (id string) {
+// TermBefore returns the ID of the term of the record that ends at off. If the log has reached
+// off, that identifies its history up to there. For the server.
+func (s *Store) TermBefore(off Offset) (id string) {
 	for _, t := range s.log.Terms() {
 		if t.Start < off {
 			id = t.ID

@@ -32,8 +32,7 @@ const (
 type pass struct {
 	*Purger
 	store Store
-	id    ID // 0 for an automatic purge
-	began time.Time
+	goal  goal // has only ID and Began at first
 }
 
 // work runs the passes that are requested or due.
@@ -51,14 +50,14 @@ func (p *Purger) work(ctx context.Context) {
 
 // next returns the pass to run, or nil.
 func (p *Purger) next(interrupt context.CancelFunc) *pass {
-	next, interval := &pass{Purger: p, store: p.o.Host.Store(), began: time.Now()}, p.o.Interval()
+	next, interval := &pass{Purger: p, store: p.o.Host.Store(), goal: goal{Began: time.Now()}}, p.o.Interval()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	r := &p.record
 	if r.Requested > r.Completed {
-		next.id = r.Requested
+		next.goal.ID = r.Requested
 	}
-	if p.running = next.id != 0 || r.due(next.began, p.started, interval); !p.running {
+	if p.running = next.goal.ID != 0 || r.due(next.goal.Began, p.started, interval); !p.running {
 		p.progress, p.failures, p.lastError = engine.PurgeProgress{}, 0, ""
 		return nil
 	}
@@ -66,24 +65,30 @@ func (p *Purger) next(interrupt context.CancelFunc) *pass {
 	return next
 }
 
-// run erases what was deleted before the pass began, and returns the log offset that this covers.
+// run erases what was deleted before goal.Began, and returns the log offset that this covers.
 func (p *pass) run(ctx context.Context) (purged engine.Offset, err error) {
-	host := p.o.Host
+	host, g := p.o.Host, &p.goal
 	host.ClearMemory()
-	if err := p.reclaim(ctx); err != nil {
-		return 0, err
-	}
-	if last := p.Status().Offset; p.id == 0 && last == p.store.End() {
-		return last, nil // nothing has been written since the last purge
-	}
-	notice.Log(p.o.Logger, "purge: started", "automatic", p.id == 0)
-	result, err := p.store.PurgeTo(ctx, p.store.End(), p.report)
+	resumed, err := p.chooseGoal(ctx)
 	if err != nil {
 		return 0, err
 	}
-	p.report(engine.PurgeProgress{Step: stepIndexes})
-	if err := host.PurgeIndexes(ctx); err != nil {
-		return 0, fmt.Errorf("search indexes: %w", err)
+	if !resumed && g.ID == 0 && g.Offset == p.Status().Offset {
+		return g.Offset, nil // nothing has been written since the last purge
+	}
+	p.saveGoal(ctx)
+	notice.Log(p.o.Logger, "purge: started", "automatic", g.ID == 0, "resumed", resumed)
+	result, err := p.store.PurgeTo(ctx, g.Offset, p.report)
+	if err != nil {
+		return 0, err
+	}
+	if !g.IndexesErased {
+		p.report(engine.PurgeProgress{Step: stepIndexes})
+		if err := host.PurgeIndexes(ctx); err != nil {
+			return 0, fmt.Errorf("search indexes: %w", err)
+		}
+		g.IndexesErased = true
+		p.saveGoal(ctx)
 	}
 	p.report(engine.PurgeProgress{Step: stepBackup, Waiting: "the backup to upload the log and a new snapshot"})
 	if err := host.RenewBackup(ctx, result.Offset); err != nil {
@@ -92,17 +97,45 @@ func (p *pass) run(ctx context.Context) (purged engine.Offset, err error) {
 	return result.Offset, nil
 }
 
-// reclaim returns once the log has the deletions that only a primary can make. An automatic purge
-// of a replica does not wait for them, because its primary has another schedule.
-func (p *pass) reclaim(ctx context.Context) error {
-	for p.store.Following() {
-		if p.Status().Reclaimed >= p.id {
-			return nil
-		}
+// chooseGoal sets p.goal, once the log has the deletions that only a primary can make. An automatic
+// purge of a replica does not wait for them, because its primary has another schedule.
+func (p *pass) chooseGoal(ctx context.Context) (resumed bool, err error) {
+	id := p.goal.ID
+	following := p.store.Following()
+	for ; following && p.Status().Reclaimed < id; following = p.store.Following() {
 		if err := p.wait(ctx, "its primary to begin the purge"); err != nil {
-			return err
+			return false, err
 		}
 	}
+	p.mu.Lock()
+	unfinished := p.record.Unfinished
+	p.mu.Unlock()
+	if unfinished.appliesTo(id, p.store) {
+		p.goal = unfinished
+		p.noteReclaimed(p.store, id)
+		return true, nil
+	}
+	if !following {
+		if err := p.reclaim(ctx); err != nil {
+			return false, err
+		}
+	}
+	p.goal.Offset = p.store.End()
+	p.goal.Term = p.store.TermBefore(p.goal.Offset)
+	return false, nil
+}
+
+func (p *pass) saveGoal(ctx context.Context) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if ctx.Err() == nil { // checked under mu, so that no goal follows Void
+		p.record.Unfinished = p.goal
+		wake.Notify(p.wakeKeeper)
+	}
+}
+
+// reclaim makes a primary's deletions.
+func (p *pass) reclaim(ctx context.Context) error {
 	// These slots may have keys that their owner has deleted. Later migrations copy no such keys.
 	for slots := p.o.Host.SlotsInTransit(); len(slots) > 0; {
 		if err := p.wait(ctx, "a slot migration to end"); err != nil {
@@ -114,7 +147,7 @@ func (p *pass) reclaim(ctx context.Context) error {
 	if _, err := p.store.Reclaim(ctx, p.report); err != nil {
 		return err
 	}
-	p.noteReclaimed(p.store, p.id)
+	p.noteReclaimed(p.store, p.goal.ID)
 	return nil
 }
 
@@ -155,10 +188,10 @@ func (p *pass) end(ctx context.Context, purged engine.Offset, err error) time.Du
 		return delay
 	}
 	r := &p.record
-	r.Completed, r.Offset, r.Time = max(r.Completed, p.id), purged, p.began
+	r.Completed, r.Offset, r.Time, r.Unfinished = max(r.Completed, p.goal.ID), purged, p.goal.Began, goal{}
 	p.running, p.progress, p.failures, p.lastError = false, engine.PurgeProgress{}, 0, ""
 	p.mu.Unlock()
 	wake.Notify(p.wakeKeeper)
-	notice.Log(p.o.Logger, "purge: complete", "offset", purged, "took", time.Since(p.began).Round(time.Millisecond))
+	notice.Log(p.o.Logger, "purge: complete", "offset", purged, "took", time.Since(p.goal.Began).Round(time.Millisecond))
 	return 0
 }

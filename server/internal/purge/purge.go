@@ -12,6 +12,8 @@
 //     begins once its primary has announced that the log has those deletions. The announcement
 //     follows them in the replication stream, and also informs a replica that was absent.
 //  3. A full sync copies files that its source may not have purged, so it voids the result.
+//  4. A pass continues an interrupted one only for the same request, and only if the log still has
+//     the history that the earlier pass was erasing. The result then has the earlier pass's time.
 package purge
 
 import (
@@ -44,6 +46,7 @@ var ErrInvalidID = errors.New("the ID must be the current Unix time in milliseco
 type Store interface {
 	Following() bool
 	End() engine.Offset
+	TermBefore(offset engine.Offset) string
 	Reclaim(ctx context.Context, progress func(engine.PurgeProgress)) (engine.Offset, error)
 	PurgeTo(ctx context.Context, offset engine.Offset, progress func(engine.PurgeProgress)) (engine.PurgeResult, error)
 }
@@ -223,7 +226,7 @@ func (p *Purger) Void() {
 	if r.Completed == r.Requested && p.superseded(r.Requested) {
 		r.Requested = 0
 	}
-	r.Completed, r.Offset = 0, 0
+	r.Completed, r.Offset, r.Unfinished = 0, 0, goal{}
 	p.mu.Unlock()
 	_ = p.save() // keep retries, and logs a failure
 	wake.Notify(p.wakeWorker)

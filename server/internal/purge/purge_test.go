@@ -33,11 +33,14 @@ type fakeNode struct {
 	mu        sync.Mutex
 	replica   bool
 	end       engine.Offset
+	term      string
 	inTransit []uint16
 	peers     []string
 	backupErr error
 	purges    []time.Time // when each completed call of PurgeTo began
 	announced ID
+	// The calls of Reclaim and PurgeIndexes.
+	reclaims, indexPurges int
 }
 
 func startNode(t *testing.T, replica bool) *fakeNode {
@@ -68,23 +71,29 @@ func read[T any](n *fakeNode, field *T) (v T) {
 	return v
 }
 
-func (n *fakeNode) Store() Store                       { return n }
-func (n *fakeNode) Following() bool                    { return read(n, &n.replica) }
-func (n *fakeNode) End() engine.Offset                 { return read(n, &n.end) }
-func (n *fakeNode) SlotsInTransit() []uint16           { return slices.Clone(read(n, &n.inTransit)) }
-func (n *fakeNode) Peers() []string                    { return read(n, &n.peers) }
-func (n *fakeNode) Announce(id ID)                     { n.with(func() { n.announced = id }) }
-func (n *fakeNode) ClearMemory()                       {}
-func (n *fakeNode) PurgeIndexes(context.Context) error { return nil }
+func (n *fakeNode) Store() Store                    { return n }
+func (n *fakeNode) Following() bool                 { return read(n, &n.replica) }
+func (n *fakeNode) End() engine.Offset              { return read(n, &n.end) }
+func (n *fakeNode) SlotsInTransit() []uint16        { return slices.Clone(read(n, &n.inTransit)) }
+func (n *fakeNode) Peers() []string                 { return read(n, &n.peers) }
+func (n *fakeNode) Announce(id ID)                  { n.with(func() { n.announced = id }) }
+func (n *fakeNode) ClearMemory()                    {}
+func (n *fakeNode) TermBefore(engine.Offset) string { return read(n, &n.term) }
+
+func (n *fakeNode) PurgeIndexes(context.Context) error {
+	n.with(func() { n.indexPurges++ })
+	return nil
+}
 
 func (n *fakeNode) RenewBackup(context.Context, engine.Offset) error { return read(n, &n.backupErr) }
 
 func (n *fakeNode) Reclaim(context.Context, func(engine.PurgeProgress)) (engine.Offset, error) {
+	n.with(func() { n.reclaims++ })
 	return n.End(), nil
 }
 
-func (n *fakeNode) PurgeTo(ctx context.Context, _ engine.Offset, _ func(engine.PurgeProgress)) (engine.PurgeResult, error) {
-	r := engine.PurgeResult{Offset: n.End(), Time: time.Now()}
+func (n *fakeNode) PurgeTo(ctx context.Context, offset engine.Offset, _ func(engine.PurgeProgress)) (engine.PurgeResult, error) {
+	r := engine.PurgeResult{Offset: offset, Time: time.Now()}
 	if err := wake.Sleep(ctx, storeTime); err != nil {
 		return r, err
 	}
@@ -142,6 +151,38 @@ func TestRequestAndResultSurviveRestarts(t *testing.T) {
 	})
 }
 
+func TestInterruptedPassContinuesUnderWrites(t *testing.T) {
+	for name, c := range map[string]struct {
+		change   func(n *fakeNode)
+		offset   engine.Offset
+		reclaims int
+	}{
+		"writes":        {func(n *fakeNode) { n.end = 200 }, 100, 1},
+		"lost log tail": {func(n *fakeNode) { n.end = 90 }, 90, 2},
+		"other history": {func(n *fakeNode) { n.end, n.term = 200, "other" }, 200, 2},
+		"full sync":     {func(n *fakeNode) { n.end = 200; n.Void() }, 200, 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				n := startNode(t, false)
+				id := n.request()
+				time.Sleep(storeTime / 2)
+				n.stop()
+				c.change(n)
+				n.announced = 0
+				n.restart()
+				if read(n, &n.announced) != id {
+					t.Error("the request was not announced to the replicas")
+				}
+				st, reclaims := n.expect(id), read(n, &n.reclaims)
+				if st.Offset != c.offset || reclaims != c.reclaims || st.Time.Equal(id.Time()) != (reclaims == 1) {
+					t.Errorf("got %+v after %d reclaims, want offset %d after %d", st, reclaims, c.offset, c.reclaims)
+				}
+			})
+		})
+	}
+}
+
 func TestReplicaWaitsForItsPrimary(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		n := startNode(t, true)
@@ -196,9 +237,9 @@ func TestFailureIsReportedAndRetried(t *testing.T) {
 		if st := n.expect(0); !st.Running || st.Failures != 1 || st.Error != "backup: access denied" {
 			t.Errorf("got %+v", st)
 		}
-		n.with(func() { n.backupErr = nil })
-		if st := n.expect(id); st.Failures != 0 || st.Error != "" {
-			t.Errorf("got %+v", st)
+		n.with(func() { n.backupErr, n.end = nil, 200 })
+		if st := n.expect(id); st.Failures != 0 || st.Error != "" || st.Offset != 100 || read(n, &n.indexPurges) != 1 {
+			t.Errorf("got %+v after %d purges of the indexes", st, read(n, &n.indexPurges))
 		}
 	})
 }

@@ -39,9 +39,29 @@ type record struct {
 	// Offset and Time describe the last purge; see Status.
 	Offset engine.Offset `json:"offset,omitempty"`
 	Time   time.Time     `json:"time,omitzero"`
+	// Unfinished is the goal of the last pass, unless that has completed.
+	Unfinished goal `json:"unfinished,omitzero"`
 
 	// Peers maps addresses to the time at which they disconnected, which is zero while connected.
 	Peers map[string]time.Time `json:"peers,omitempty"`
+}
+
+// A goal is fixed by the first pass that finds all deletions of a request in the log. Later passes
+// keep it, because the store would start from the beginning for a higher offset.
+type goal struct {
+	ID    ID        `json:"id"` // 0 for an automatic purge
+	Began time.Time `json:"began"`
+	// The deletions precede Offset, in the history that Term identifies.
+	Offset engine.Offset `json:"offset"`
+	Term   string        `json:"term"`
+
+	IndexesErased bool `json:"indexes_erased"`
+}
+
+// appliesTo reports whether a pass for a request may continue with g. A crash or a failover may
+// have replaced the end of the log, and moved the deletions to later offsets.
+func (g *goal) appliesTo(id ID, store Store) bool {
+	return !g.Began.IsZero() && g.ID == id && g.Offset <= store.End() && g.Term == store.TermBefore(g.Offset)
 }
 
 // cleanAt returns the time from which the age of deleted data counts.
