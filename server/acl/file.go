@@ -23,20 +23,11 @@ func (u *Users) Load(name, text string) ([]Change, error) {
 	return u.replace(with), nil
 }
 
-// FileRemovesLogin reports whether an ACL file is valid, and loading it would let connections that
-// must authenticate now run commands without doing so.
-func (u *Users) FileRemovesLogin(text string) bool {
-	with, err := u.parseFile("", text)
-	if err != nil || u.Open() {
-		return false
-	}
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	r := with[Default]
-	if s := u.shared[Default]; s != nil && !s.localChange {
-		r = s.perms
-	}
-	return r != nil && r.On && r.NoPass
+// DefaultIn returns the default user that the text of an ACL file defines. It returns nil if the
+// text has no such definition, or has an error.
+func (u *Users) DefaultIn(text string) *Permissions {
+	with, _ := u.parseFile("", text)
+	return with[Default]
 }
 
 func (u *Users) parseFile(name, text string) (map[string]*Permissions, error) {

@@ -97,6 +97,11 @@ func hash(password []byte) string {
 	return hex.EncodeToString(sum[:])
 }
 
+// Overrides reports whether the user is enabled, and password is not one of its own.
+func (r *Permissions) Overrides(password string) bool {
+	return r.On && !slices.Contains(r.passwords, hash([]byte(password)))
+}
+
 // accepts reports whether the user may log in with this password. The comparison runs in constant
 // time.
 func (r *Permissions) accepts(password []byte) bool {

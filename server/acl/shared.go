@@ -93,6 +93,14 @@ func (u *Users) DraftPresent(names []string) (as []*Shared, err error) {
 	return as, nil
 }
 
+// DefaultIsShared reports whether a cluster-wide default user overrides the node's own files.
+func (u *Users) DefaultIsShared() bool {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	s := u.shared[Default]
+	return s != nil && !s.localChange
+}
+
 // OverridesPassword reports whether the cluster-wide default user is in effect and its passwords
 // differ from the given one.
 func (u *Users) OverridesPassword(password string) bool {

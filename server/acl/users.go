@@ -179,11 +179,11 @@ func (u *Users) SetPassword(password string) {
 	u.password = password
 }
 
-// OnlyPassword reports whether the default user is the only user and is exactly as
-// SetPassword(password) would leave it.
+// OnlyPassword reports whether the default user is exactly as SetPassword(password) would leave a
+// new one.
 func (u *Users) OnlyPassword(password string) bool {
 	r := u.defaultUser.Permissions()
-	if len(u.All()) > 1 || !r.On || !r.All() || len(r.selectors) > 1 || r.SkipSanitize {
+	if !r.On || !r.All() || len(r.selectors) > 1 || r.SkipSanitize {
 		return false
 	}
 	if password == "" {

@@ -35,6 +35,9 @@ func TestRequirePassIsInForce(t *testing.T) {
 	for _, c := range []struct{ local, shared, want string }{
 		{"on nopass", "", "needs no password"},
 		{"on >s3cret >other", "", ""},
+		{"on >other", "", "has another password"},
+		{"on", "", "has another password"},
+		{"on >other", ">rotated", ""},
 		{"off", "", ""},
 		{"on nopass", ">rotated", ""},
 		{"on >s3cret", "nopass", "cluster-wide user default needs no password"},
@@ -70,7 +73,7 @@ func TestACLLoadKeepsLogin(t *testing.T) {
 		t.Fatal(err)
 	}
 	store := NewStore(Options{Users: users, Config: conf})
-	for rule, rejected := range map[string]bool{"nopass": true, ">s3cret >next": false} {
+	for rule, rejected := range map[string]bool{"nopass": true, ">next": true, ">s3cret >next": false} {
 		writeFile(t, file, "user default on "+rule+"\n")
 		if _, err := store.LoadACLFile(); (err != nil) != rejected || users.Open() {
 			t.Errorf("%s: error %v, open: %t", rule, err, users.Open())

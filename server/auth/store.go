@@ -41,17 +41,21 @@ type Store struct {
 	peers *spread.Syncer // nil unless the node is in a cluster with a protected bus
 	// fromFile is set if the last value of requirepass came from its file. Config serializes access.
 	fromFile bool
+	// passwords has a key for each value that requirepass has had since the start.
+	passwords sync.Map
 }
 
 // NewStore returns a Store that applies changes to requirepass and contributes the users to CONFIG
 // REWRITE. In a cluster, the caller must call Run.
 func NewStore(o Options) *Store {
 	s := &Store{o: o, fromFile: o.Config.RequirePassFromFile()}
+	s.passwords.Store(o.Config.RequirePass(), nil)
 	o.Config.OnChange([]string{"requirepass"}, func() error {
+		s.passwords.Store(o.Config.RequirePass(), nil)
 		s.applyPassword()
 		return nil
 	})
-	o.Config.OnRewrite(s.userLines)
+	o.Config.OnRewrite(s.rewriteUsers)
 	if o.Cluster == nil {
 		return s
 	}
@@ -83,8 +87,8 @@ func (s *Store) applyPassword() {
 
 // LoadUsers returns the users for a configuration: those defined in the configuration or its ACL
 // file, the default user with the password from requirepass, and the cluster-wide users, which
-// override them. It fails if requirepass is set and the default user needs no password. fs holds
-// the data directory.
+// override them. It fails if the default user disagrees with requirepass. fs holds the data
+// directory.
 func LoadUsers(fs vfs.FS, conf *config.Config, table acl.Table) (*acl.Users, error) {
 	users, err := loadLocalUsers(conf, table)
 	if err != nil {
@@ -145,16 +149,16 @@ func parseUsers(users *acl.Users, lines []config.UserLine) (map[string]*acl.Perm
 	return nil, errs
 }
 
-// LoadACLFile replaces all users with those in the ACL file. If the file has an error, or would
-// remove the login that requirepass demands, nothing changes.
+// LoadACLFile replaces all users with those in the ACL file. If the file has an error, or its
+// default user disagrees with requirepass, nothing changes.
 func (s *Store) LoadACLFile() ([]acl.Change, error) {
 	conf := s.o.Config
 	text, err := readACLFile(conf)
 	if err != nil {
 		return nil, err
 	}
-	if conf.RequirePass() != "" && s.o.Users.FileRemovesLogin(text) {
-		return nil, conflict(conf)
+	if err := s.checkLoad(text); err != nil {
+		return nil, err
 	}
 	return s.o.Users.Load(conf.ACLFile(), text)
 }
@@ -169,7 +173,11 @@ func readACLFile(conf *config.Config) (string, error) {
 
 // SaveACLFile writes the users to the ACL file.
 func (s *Store) SaveACLFile() error {
-	if err := config.ReplaceFile(s.o.Config.ACLFile(), s.o.Users.Text()); err != nil {
+	text, err := s.aclFileText()
+	if err != nil {
+		return err
+	}
+	if err := config.ReplaceFile(s.o.Config.ACLFile(), text); err != nil {
 		return err
 	}
 	return s.markUsersSaved()
@@ -189,13 +197,10 @@ func (s *Store) PasswordOverride(password string) string {
 	if s.o.Users.OverridesPassword(password) {
 		return "cluster-wide"
 	}
-	path := cmp.Or(s.o.Config.ACLFile(), s.o.Config.File())
-	if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() {
-		text, _ := config.ReadFile(path) // an unreadable file defines no user
-		for line := range strings.Lines(text) {
-			if words := strings.Fields(line); len(words) > 1 && strings.EqualFold(words[0], "user") && words[1] == acl.Default {
-				return "in " + path
-			}
+	path := usersFile(s.o.Config)
+	for line := range strings.Lines(savedText(path)) {
+		if words := strings.Fields(line); len(words) > 1 && strings.EqualFold(words[0], "user") && words[1] == acl.Default {
+			return "in " + path
 		}
 	}
 	for _, line := range s.o.Config.UserLines() {
@@ -206,28 +211,47 @@ func (s *Store) PasswordOverride(password string) string {
 	return ""
 }
 
-// userLines returns the user directives for the configuration file, given those of the other
-// sources. It returns nil if there is an ACL file or requirepass alone describes the users.
-func (s *Store) userLines(elsewhere []config.UserLine) ([]string, error) {
-	users := s.o.Users
-	defined, err := parseUsers(users, elsewhere)
-	if err != nil || s.o.Config.ACLFile() != "" {
-		return nil, err
+// usersFile returns the file in which the node saves its users, or "".
+func usersFile(conf *config.Config) string { return cmp.Or(conf.ACLFile(), conf.File()) }
+
+// savedText returns the content of a file, or "" if it is unreadable or cannot be read again, as a
+// pipe cannot.
+func savedText(path string) string {
+	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
+		return ""
 	}
-	for _, at := range elsewhere {
+	text, _ := config.ReadFile(path)
+	return text
+}
+
+// rewriteUsers returns the users for the configuration file. It omits a default user that
+// requirepass alone describes, so that a later change of requirepass takes effect.
+func (s *Store) rewriteUsers(other config.OtherSources) (saved config.SavedUsers, err error) {
+	users, conf := s.o.Users, s.o.Config
+	defined, err := parseUsers(users, other.Users)
+	if err != nil {
+		return saved, err
+	}
+	if conf.ACLFile() != "" {
+		saved.DropRequirePass, err = s.checkRewriteWithACLFile(other.RequirePass)
+		return saved, err
+	}
+	for _, at := range other.Users {
 		// A user can be defined only once, so the configuration file cannot override the line.
 		if name := at.Words[0]; !users.Reproduces(name, defined[name]) {
-			return nil, fmt.Errorf("the user %s differs from its definition in %s: change that first", name, at.Source)
+			return saved, fmt.Errorf("the user %s differs from its definition in %s: change that first", name, at.Source)
 		}
 	}
-	if users.OnlyPassword(s.o.Config.RequirePass()) {
-		return nil, nil
-	}
-	var lines []string
 	for _, user := range users.All() {
-		if defined[user.Name] == nil {
-			lines = append(lines, user.String())
+		if defined[user.Name] == nil && (user.Name != acl.Default || !users.OnlyPassword(conf.RequirePass())) {
+			saved.Lines = append(saved.Lines, user.String())
 		}
 	}
-	return lines, nil
+	user := users.Default().Permissions()
+	if saved.DropRequirePass = overrides(user, conf.RequirePass()); saved.DropRequirePass && overrides(user, other.RequirePass) {
+		record, err := recordReplaced(conf, user, other.RequirePass)
+		saved.Lines = append(saved.Lines, record)
+		return saved, err
+	}
+	return saved, nil
 }

@@ -47,8 +47,8 @@ type Config struct {
 	pending map[*Directive]*value
 	// checkStart validates the configuration of the next start; see OnPersist.
 	checkStart func(next *Config) error
-	// userLines returns the user directives for Rewrite; see OnRewrite.
-	userLines func(elsewhere []UserLine) ([]string, error)
+	// rewriteUsers returns the users for Rewrite; see OnRewrite.
+	rewriteUsers func(OtherSources) (SavedUsers, error)
 }
 
 // UserLine is a "user name rules…" directive.
@@ -281,12 +281,29 @@ func (c *Config) Digest() string { return c.digest }
 // UserLines returns the user directives.
 func (c *Config) UserLines() []UserLine { return c.users }
 
-// OnRewrite makes Rewrite replace the file's user directives with the lines that fn returns. fn
-// receives the user directives of the other sources, which stay in effect.
-func (c *Config) OnRewrite(fn func(elsewhere []UserLine) ([]string, error)) {
+// OtherSources is the part of the configuration that stays in effect if Rewrite removes the users
+// and requirepass from the configuration file.
+type OtherSources struct {
+	Users       []UserLine
+	RequirePass string
+}
+
+// SavedUsers describes the users in a rewritten configuration file.
+type SavedUsers struct {
+	// Lines replaces the file's user directives, and its comments that start with ReplacedPrefix.
+	Lines []string
+	// DropRequirePass removes requirepass from the file, because the default user has replaced it.
+	DropRequirePass bool
+}
+
+// ReplacedPrefix starts the comment that records which requirepass a saved default user replaces.
+const ReplacedPrefix = "# The default user replaces the requirepass with the SHA-256 hash "
+
+// OnRewrite sets the function from which Rewrite gets the users. It must not lock the Config.
+func (c *Config) OnRewrite(fn func(OtherSources) (SavedUsers, error)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.userLines = fn
+	c.rewriteUsers = fn
 }
 
 // File returns the path of the configuration file, or "" if there is none.

@@ -71,11 +71,11 @@ func (c *Config) rewritten(old string) (string, error) {
 			values[d] = c.nextValue(d)
 		}
 	}
-	text, err := c.withUsers(edited(old, values, rewriteSignature))
+	text, dropped, err := c.withUsers(edited(old, values, rewriteSignature))
 	if err != nil {
 		return "", err
 	}
-	return text, c.checkReproduced(c.parse(text))
+	return text, c.checkReproduced(c.parse(text), dropped)
 }
 
 // same reports whether two values are equal. Automatic values are derived again after a restart.
@@ -83,23 +83,33 @@ func (v *value) same(o *value) bool {
 	return v.automatic == o.automatic && (v.automatic || v.text == o.text)
 }
 
-// withUsers replaces the user directives in the text of the configuration file.
-func (c *Config) withUsers(text string) (string, error) {
-	if c.userLines == nil {
-		return text, nil
+// withUsers replaces the user directives in the text of the configuration file. dropped is the
+// directive requirepass if the users have replaced it, and otherwise nil.
+func (c *Config) withUsers(text string) (_ string, dropped *Directive, err error) {
+	if c.rewriteUsers == nil {
+		return text, nil, nil
 	}
-	isUser := func(line string) bool { return hasName(line, "user") }
+	isUser := func(line string) bool { return hasName(line, "user") || strings.HasPrefix(line, ReplacedPrefix) }
 	text = strings.Join(slices.DeleteFunc(slices.Collect(strings.Lines(text)), isUser), "")
-	lines, err := c.userLines(c.parse(text).c.users)
-	for _, line := range lines {
-		text += quoteWords(line) + "\n"
+	password := all[requirePass]
+	withoutPassword := edited(text, map[*Directive]*value{password: {automatic: true}}, "")
+	other := c.parse(withoutPassword).c
+	users, err := c.rewriteUsers(OtherSources{other.users, c.passwordAtStart(other.RequirePass())})
+	if users.DropRequirePass {
+		text, dropped = withoutPassword, password
 	}
-	return text, err
+	for _, line := range users.Lines {
+		if !strings.HasPrefix(line, ReplacedPrefix) {
+			line = quoteWords(line)
+		}
+		text += line + "\n"
+	}
+	return text, dropped, err
 }
 
 // checkReproduced returns an error unless a start with what next has loaded would reproduce the
-// running configuration.
-func (c *Config) checkReproduced(next *loader) error {
+// running configuration, except for the directive dropped.
+func (c *Config) checkReproduced(next *loader, dropped *Directive) error {
 	if err := next.err(); err != nil {
 		return fmt.Errorf("the node would fail to start: %w", err)
 	}
@@ -108,7 +118,7 @@ func (c *Config) checkReproduced(next *loader) error {
 	}
 	for _, d := range all {
 		fromStateFile, fromSecretFile := c.state.restores(d), c.secretPath(d) != ""
-		if fromStateFile || fromSecretFile || d.Flags&Ignored != 0 || c.nextValue(d).same(next.c.value(d)) {
+		if fromStateFile || fromSecretFile || d == dropped || d.Flags&Ignored != 0 || c.nextValue(d).same(next.c.value(d)) {
 			continue
 		}
 		source := "an included file"

@@ -115,6 +115,23 @@ func (c *Config) SecretHistory(name string) []string {
 // RequirePassFromFile reports whether the value of requirepass came from requirepass-file.
 func (c *Config) RequirePassFromFile() bool { return c.values[requirePass].Load().automatic }
 
+// NextRequirePass returns the requirepass with which the node would start now.
+func (c *Config) NextRequirePass() string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.passwordAtStart(c.givenNow()[all[requirePass]])
+}
+
+// passwordAtStart returns the content of requirepass-file, or given if there is no such file.
+func (c *Config) passwordAtStart(given string) string {
+	for _, f := range c.secretFiles {
+		if f.d == all[requirePass] {
+			return f.content
+		}
+	}
+	return given
+}
+
 // secretPath returns the file from which a directive gets its value at startup, or "".
 func (c *Config) secretPath(d *Directive) string {
 	if plain, file := secretPair(d); d == plain {

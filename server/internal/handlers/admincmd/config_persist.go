@@ -37,11 +37,12 @@ func configPersist(c *command.Ctx) {
 	}
 	pairs := pairsOf(args)
 	for _, p := range pairs {
-		if !strings.EqualFold(p[0], "requirepass") {
+		name := strings.ToLower(p[0])
+		if name != "requirepass" && (name != "requirepass-file" || p[1] == "") {
 			continue
 		}
 		if where := c.Node.UserStore.PasswordOverride(p[1]); where != "" {
-			c.Out.Error("ERR requirepass would have no effect after a restart, because the default user is defined " + where +
+			c.Out.Error("ERR " + name + " would have no effect after a restart, because the default user is defined " + where +
 				": change its password with cairn cluster acl, or with ACL SETUSER on a standalone node")
 			return
 		}
