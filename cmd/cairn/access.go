@@ -67,13 +67,43 @@ func (f *passwordFlag) AfterApply(ctx *kong.Context, access *accessFlags, out *o
 	if f.PasswordFile == "" || explicit || access.settings.Source != nil { // kong calls it for each embedding
 		return nil
 	}
-	source, err := secret.OpenPassword(f.PasswordFile, f.Password, func(err error) {
-		fmt.Fprintf(out.stderr, "cairn: failed to read --password-file; using the previous password: %v\n", err)
+	source, err := openPassword(out, "--password-file", f.PasswordFile, f.Password)
+	if err == nil {
+		f.Password, access.settings.Source = source.Initial(), source
+	}
+	return err
+}
+
+// openPassword opens the password file that a flag names; see secret.OpenPassword.
+func openPassword(out *output, flag, path, earlier string) (*secret.Password, error) {
+	source, err := secret.OpenPassword(path, earlier, func(err error) {
+		fmt.Fprintf(out.stderr, "cairn: failed to read %s; using the previous password: %v\n", flag, err)
 	})
 	if err != nil {
-		return usageError("--password-file: %w", err)
+		return nil, usageError("%s: %w", flag, err)
 	}
-	f.Password, access.settings.Source = source.Initial(), source
+	return source, nil
+}
+
+// secondPassword holds the password flags for a command's second server. The embedding field must
+// have the tags prefix, envprefix and set:"server=TEXT".
+type secondPassword struct {
+	Password     string `env:"PASSWORD" help:"Authenticate to ${server} with this password."`
+	PasswordFile string `env:"PASSWORD_FILE" type:"path" placeholder:"FILE" help:"Read the password for ${server} from this file instead."`
+}
+
+// override replaces a password and its source, if one of the flags is set.
+func (f *secondPassword) override(out *output, password *string, source *wire.PasswordSource) error {
+	switch {
+	case f.PasswordFile != "":
+		file, err := openPassword(out, "the password file", f.PasswordFile, "")
+		if err != nil {
+			return err
+		}
+		*password, *source = file.Initial(), file
+	case f.Password != "":
+		*password, *source = f.Password, nil
+	}
 	return nil
 }
 

@@ -139,7 +139,7 @@ var redisCLIFlags = map[string]string{
 	"-c":        "cairn cli always follows redirections, as in cairn cli 7000 GET key",
 	"-p":        "give the address as an argument, as in cairn cli 7000 or cairn cli HOST:7000",
 	"-u":        "give the URL as an argument, as in cairn cli redis://HOST:7000",
-	"-a":        "use --password-file, CAIRN_PASSWORD or --password",
+	"-a":        "use --password-file or CAIRN_PASSWORD",
 	"--pipe":    "use cairn load",
 	"--bigkeys": "use cairn keys usage",
 	"--cluster": "use cairn cluster",

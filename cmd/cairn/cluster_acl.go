@@ -17,10 +17,12 @@ func (clusterACLCmd) Help() string {
 	return `Changes ACL users on all nodes, and reports nodes whose users differ from those of the given node. An unreachable node receives
 the users when it returns, and a new node when it joins. Each node stores them in its data directory. Flags must precede the address.
 
+The rule - adds a password from standard input, which keeps it out of the process list and the shell's history. A terminal prompts for it.
+
 Exit codes: 0 all nodes have the same users, 1 some differ.
 
   cairn cluster acl 10.0.0.1:7000
-  cairn cluster acl 10.0.0.1:7000 setuser billing on '>secret' '~billing:*' +@all -@admin
+  cairn cluster acl 10.0.0.1:7000 setuser billing on - '~billing:*' +@all -@admin < billing.txt
   cairn cluster acl 10.0.0.1:7000 deluser billing
   cairn cluster acl 10.0.0.1:7000 share      copy this node's users, except default, to all nodes`
 }
@@ -31,6 +33,9 @@ func (c *clusterACLCmd) Run(out *output, access *accessFlags) error {
 		return err
 	}
 	if err := c.check(); err != nil {
+		return err
+	}
+	if err := c.readPasswords(out); err != nil {
 		return err
 	}
 	ctx, stop := interruptible()
@@ -52,6 +57,22 @@ func (c *clusterACLCmd) Run(out *output, access *accessFlags) error {
 		return fmt.Errorf("%d of %d nodes have different users", len(report.Problems), report.Nodes)
 	}
 	return nil
+}
+
+// readPasswords replaces each rule "-" with a rule that adds a password from standard input.
+func (c *clusterACLCmd) readPasswords(out *output) error {
+	var names []string
+	var rules []*string
+	for i := 2; i < len(c.Change) && strings.EqualFold(c.Change[0], "setuser"); i++ {
+		if c.Change[i] == fromStdin {
+			names, rules = append(names, "the password of "+c.Change[1]), append(rules, &c.Change[i])
+		}
+	}
+	passwords, err := out.readSecrets(names)
+	for i, password := range passwords {
+		*rules[i] = ">" + password
+	}
+	return err
 }
 
 // check rejects a change that no node would accept.

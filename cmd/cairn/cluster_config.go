@@ -138,8 +138,11 @@ override the saved value, and warns if keys would be evicted or writes would sto
 Directives that are specific to a node, such as port and dir, are rejected. Setting requirepass also sets masterauth,
 unless the nodes have a masteruser. After a failure or an interruption, run the same command again.
 
+For a password or another secret, the value - reads a line of standard input. A terminal prompts for it.
+
   cairn cluster config set 7000 appendfsync always
   cairn cluster config set 10.0.0.1:7000 maxdisk 500gb maxmemory-policy allkeys-lru --yes
+  cairn cluster config set 10.0.0.1:7000 masterauth - --yes < password.txt
   cairn cluster config set 10.0.0.1:7000 compression good --dry-run`
 }
 
@@ -148,7 +151,7 @@ func (c *clusterConfigSetCmd) Run(out *output, access *accessFlags) error {
 	if err != nil {
 		return err
 	}
-	set, err := c.assignments()
+	set, err := c.assignments(out)
 	if err != nil {
 		return err
 	}
@@ -180,7 +183,7 @@ func (c *clusterConfigSetCmd) Run(out *output, access *accessFlags) error {
 	return c.finish(out, change, err)
 }
 
-func (c *clusterConfigSetCmd) assignments() ([]admin.Assignment, error) {
+func (c *clusterConfigSetCmd) assignments(out *output) ([]admin.Assignment, error) {
 	for i, word := range c.Pairs {
 		c.Pairs[i] = strings.TrimPrefix(word, literalPrefix)
 	}
@@ -188,10 +191,19 @@ func (c *clusterConfigSetCmd) assignments() ([]admin.Assignment, error) {
 	if err != nil {
 		return nil, usageError("%w", err)
 	}
-	for _, a := range set {
+	var names []string
+	var values []*string
+	for i, a := range set {
+		if a.Value == fromStdin && config.Secret(a.Name) {
+			names, values = append(names, a.Name), append(values, &set[i].Value)
+		}
 		if a.Value == "" && config.Secret(a.Name) && !c.AllowEmpty {
 			return nil, usageError("%s: %w To remove the password, pass --allow-empty", a.Name, errEmptyValue)
 		}
 	}
-	return set, nil
+	secrets, err := out.readSecrets(names)
+	for i, secret := range secrets {
+		*values[i] = secret
+	}
+	return set, err
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/cairndb/cairn/cmd/cairn/internal/cli/loss"
 	"github.com/cairndb/cairn/cmd/cairn/internal/cli/progress"
 	"github.com/cairndb/cairn/cmd/cairn/internal/operate/lifecycle"
+	"github.com/cairndb/cairn/server/wire"
 )
 
 // lifecycleFlags are the flags of the commands that change a cluster's members or their roles.
@@ -26,6 +27,25 @@ type missingFlag struct {
 	IgnoreMissing bool `help:"Treat an address that is not in the cluster as already removed."`
 }
 
+// newNodeFlags are the flags of a command that adds nodes, which may have their own password.
+type newNodeFlags struct {
+	Login secondPassword `embed:"" prefix:"new-node-" envprefix:"CAIRN_NEW_NODE_" set:"server=a new node"`
+}
+
+// newNodes is like otherNodes, for nodes that are not yet members.
+func (f *newNodeFlags) newNodes(out *output, o *lifecycle.Operator, addrs ...string) ([]lifecycle.NewNode, error) {
+	var password string
+	var source wire.PasswordSource
+	if err := f.Login.override(out, &password, &source); err != nil { // only once: the file may be a pipe
+		return nil, err
+	}
+	nodes, err := otherNodes(o, addrs...)
+	for i := 0; i < len(nodes) && password != ""; i++ {
+		nodes[i].Access.Password, nodes[i].Access.Source = password, source
+	}
+	return nodes, err
+}
+
 type clusterAddCmd struct {
 	target         `embed:""`
 	New            []string `arg:"" help:"The new, empty nodes. By default they form one shard, with the first as its primary."`
@@ -35,6 +55,7 @@ type clusterAddCmd struct {
 	NoRebalance    bool     `help:"Do not move slots to the new shards."`
 	By             string   `enum:"keys,bytes,slots" default:"keys" help:"The quantity to balance: keys, bytes or slots."`
 	Force          bool     `help:"Add nodes even if they differ from the others, or lack the capacity for their data."`
+	newNodeFlags   `embed:""`
 	lifecycleFlags `embed:""`
 }
 
@@ -57,7 +78,7 @@ func (c *clusterAddCmd) Run(out *output, access *accessFlags) error {
 		}
 	}
 	return c.execute(out, access, c.Addr, c.Force, func(ctx context.Context, o *lifecycle.Operator) (_ *lifecycle.Plan, err error) {
-		if a.Nodes, err = otherNodes(o, c.New...); err != nil {
+		if a.Nodes, err = c.newNodes(out, o, c.New...); err != nil {
 			return nil, err
 		}
 		if c.ReplicaOf != "" {
@@ -111,6 +132,7 @@ type clusterReplaceCmd struct {
 	Old            string `arg:"" help:"The node to replace, lost or running."`
 	New            string `arg:"" optional:"" help:"The new, empty node (default: the node that now runs at the old address)."`
 	Force          bool   `help:"Add the new node even if it differs from the others, or lacks the capacity for the data."`
+	newNodeFlags   `embed:""`
 	missingFlag    `embed:""`
 	lifecycleFlags `embed:""`
 }
@@ -127,7 +149,7 @@ command again.
 
 func (c *clusterReplaceCmd) Run(out *output, access *accessFlags) error {
 	return c.execute(out, access, c.Addr, c.Force, func(ctx context.Context, o *lifecycle.Operator) (*lifecycle.Plan, error) {
-		nodes, err := otherNodes(o, c.Old, cmp.Or(c.New, c.Old))
+		nodes, err := c.newNodes(out, o, c.Old, cmp.Or(c.New, c.Old))
 		if err != nil {
 			return nil, err
 		}

@@ -20,7 +20,7 @@ import (
 )
 
 type compareCmd struct {
-	Source string `arg:"" help:"The server or cluster with the original data: PORT, HOST:PORT, redis://user:password@host:port, or rediss:// for TLS."`
+	Source string `arg:"" help:"The server or cluster with the original data: PORT, HOST:PORT, redis://user@host:port, or rediss:// for TLS."`
 	Target string `arg:"" help:"The server or cluster with the copy."`
 
 	Match              []string      `sep:"none" placeholder:"PATTERN" help:"Compare only the keys that match this glob pattern, and no function libraries. Repeatable."`
@@ -41,11 +41,11 @@ type compareCmd struct {
 
 // sideFlags override the credentials of one side of a comparison.
 type sideFlags struct {
-	User     string `help:"Authenticate as this user."`
-	Password string `env:"PASSWORD" help:"Authenticate with this password."`
-	CACert   string `name:"cacert" type:"path" help:"Trust this CA certificate for a rediss:// URL."`
-	Cert     string `type:"path" help:"Present this client certificate for a rediss:// URL."`
-	Key      string `name:"cert-key" type:"path" help:"The private key of the client certificate."`
+	User   string         `help:"Authenticate as this user."`
+	Login  secondPassword `embed:"" set:"server=this side"`
+	CACert string         `name:"cacert" type:"path" help:"Trust this CA certificate for a rediss:// URL."`
+	Cert   string         `type:"path" help:"Present this client certificate for a rediss:// URL."`
+	Key    string         `name:"cert-key" type:"path" help:"The private key of the client certificate."`
 }
 
 // Help is shown by "cairn compare --help".
@@ -53,6 +53,7 @@ func (compareCmd) Help() string {
 	return `Each side can be Redis, Valkey or Cairn: a standalone server, a replica or any node of a cluster. All databases and function libraries are compared by type, value and expiry time, and search indexes by name. Keys that differ are rechecked, so both sides can stay online. The exit code is 0 only if everything was verified to be equal.
 
   cairn compare redis://10.0.0.5:6379 7000
+  cairn compare redis://reader@10.0.0.5:6379 7000 --source-password-file reader.txt
   cairn compare 6379 6380 --match 'user:*' --json
   cairn compare rediss://old.example.com:6380 7000 --source-cacert ca.pem --sample 10000`
 }
@@ -62,11 +63,11 @@ func (c *compareCmd) Run(out *output, access *accessFlags) error {
 	if err != nil {
 		return err
 	}
-	source, err := c.SourceAccess.server(c.Source, c.Password, access)
+	source, err := c.SourceAccess.server(out, c.Source, c.Password, access)
 	if err != nil {
 		return usageError("source: %w", err)
 	}
-	target, err := c.TargetAccess.server(c.Target, c.Password, access)
+	target, err := c.TargetAccess.server(out, c.Target, c.Password, access)
 	if err != nil {
 		return usageError("target: %w", err)
 	}
@@ -179,7 +180,7 @@ func (c *compareCmd) summarize(w io.Writer, result compare.Result, err error) er
 }
 
 // server combines an address with the flags of its side and the global ones.
-func (f *sideFlags) server(address, password string, global *accessFlags) (compare.Server, error) {
+func (f *sideFlags) server(out *output, address, password string, global *accessFlags) (compare.Server, error) {
 	access := wire.Access{CACert: cmp.Or(f.CACert, global.CACert), Cert: global.Cert, Key: global.Key}
 	if f.Cert != "" || f.Key != "" {
 		access.Cert, access.Key = f.Cert, f.Key
@@ -198,7 +199,10 @@ func (f *sideFlags) server(address, password string, global *accessFlags) (compa
 	if f.CACert+f.Cert+f.Key != "" && (!isURL || e.TLS == nil) {
 		return compare.Server{}, errors.New("certificates for one side need a rediss:// URL")
 	}
-	e.User, e.Password = cmp.Or(f.User, e.User), cmp.Or(f.Password, e.Password)
+	if err := f.Login.override(out, &e.Password, &e.Source); err != nil {
+		return compare.Server{}, err
+	}
+	e.User = cmp.Or(f.User, e.User)
 	if f.User != "" && e.Password == "" {
 		return compare.Server{}, errors.New("a user needs a password")
 	}

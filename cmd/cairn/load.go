@@ -20,7 +20,7 @@ import (
 type loadCmd struct {
 	File         []string `arg:"" optional:"" help:"The input: CSV, TSV, JSON, JSON Lines, Parquet, .xlsx, .zip or a directory of such files (see --key), the output of cairn export, an RDB file (dump.rdb), an append-only file or appendonlydir, or a file with one command per line (SET key value). It may be compressed with gzip or zstd. Omit it or use - for standard input. The target's address may precede it. --key and --dir accept several files."`
 	Demo         string   `placeholder:"SET" help:"Load a demo data set instead: packages (Debian's package index), gosource (the Go standard library's sources), or auto."`
-	Follow       string   `placeholder:"URL" env:"CAIRN_FOLLOW" help:"Copy a running Redis or Valkey (redis://user:password@host:port, rediss:// for TLS) and replicate its changes until Ctrl-C."`
+	Follow       string   `placeholder:"URL" env:"CAIRN_FOLLOW" help:"Copy a running Redis or Valkey (redis://user@host:port, rediss:// for TLS) and replicate its changes until Ctrl-C."`
 	Scan         bool     `help:"With --follow: copy the keys once with SCAN and DUMP, for a source that rejects replication."`
 	Replace      bool     `help:"With --follow: first delete all keys and functions of the target. With --key: overwrite existing keys that contain the record's number, #{#}. With a file of commands: let its flushes and SWAPDB affect the target's other keys."`
 	Verify       bool     `hidden:"" help:"No effect: --follow always compares all keys."`
@@ -33,6 +33,8 @@ type loadCmd struct {
 	DryRun       bool     `help:"Connect and read the input, but change nothing. With --key, show the first keys, and count new and replaced keys."`
 	jsonFlag     `embed:""`
 	passwordFlag `embed:""`
+
+	FollowLogin secondPassword `embed:"" prefix:"follow-" envprefix:"CAIRN_FOLLOW_" set:"server=the source of --follow"`
 
 	Namespace remote.Namespace `placeholder:"TAG" help:"Add the prefix {TAG} to all keys, for a namespace of cairn proxy. Flushes and --replace then delete only keys with that prefix."`
 
@@ -60,6 +62,7 @@ With --dir, no server is involved: the command sorts the files and builds a new 
   cairn load commands.txt
   cairn load /var/lib/redis/appendonlydir
   cairn load --follow redis://10.0.0.5:6379 --addr 127.0.0.1:7000
+  cairn load --follow redis://mover@10.0.0.5:6379 --follow-password-file mover.txt
   cairn load --dir /var/lib/cairn dump.rdb
   cairn load --dir /var/lib/cairn --node 1/3 shard1.rdb shard2.rdb
   printf 'SET a 1\nSET b 2\n' | cairn load --addr 127.0.0.1:6379`

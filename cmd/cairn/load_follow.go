@@ -27,6 +27,9 @@ func (c *loadCmd) migrate(out *output, access wire.Access) error {
 	if err != nil {
 		return usageError("--follow: %w", err)
 	}
+	if err := c.FollowLogin.override(out, &source.Password, &source.Source); err != nil {
+		return err
+	}
 	source.Pin = new(wire.Pin)
 	addr, err := c.target(access)
 	if err != nil {

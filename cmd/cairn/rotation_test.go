@@ -120,7 +120,7 @@ func TestSecretRotation(t *testing.T) {
 	}
 	await(primary, "old", "CAIRN.ACL SETUSER default resetpass >new", "OK")
 	mountSecret(t, primaryFile, "third\n")
-	awaitStatus("setuser default '>NEW'")
+	awaitStatus("setuser default - <")
 	await(primary, "new", "CAIRN.ACL SETUSER default >third", "OK")
 	await(primary, "third", "INFO server", "requirepass_file_overridden:0")
 }

@@ -71,18 +71,23 @@ func read(path string) (string, error) {
 		return "", err
 	}
 	defer f.Close()
-	b, err := io.ReadAll(io.LimitReader(f, maxSize+1))
+	return Read(f, path)
+}
+
+// Read is like File.Read, for a stream. name identifies it in errors.
+func Read(r io.Reader, name string) (string, error) {
+	b, err := io.ReadAll(io.LimitReader(r, maxSize+1))
 	if err != nil {
 		return "", err
 	}
 	if len(b) > maxSize {
-		return "", fmt.Errorf("%s is larger than %d KiB", path, maxSize>>10)
+		return "", fmt.Errorf("%s is larger than %d KiB", name, maxSize>>10)
 	}
 	if b, _, err = transform.Bytes(unicode.BOMOverride(encoding.Nop.NewDecoder()), b); err != nil {
-		return "", fmt.Errorf("%s: %w", path, err)
+		return "", fmt.Errorf("%s: %w", name, err)
 	}
 	if len(bytes.TrimSpace(b)) == 0 {
-		return "", fmt.Errorf("%s is empty", path)
+		return "", fmt.Errorf("%s is empty", name)
 	}
 	return string(bytes.TrimSuffix(bytes.TrimSuffix(b, []byte("\n")), []byte("\r"))), nil
 }

@@ -356,8 +356,8 @@ func TestDeniedCommands(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, documented, _ := strings.Cut(string(manual), "'~*' ")
-	documented, _, _ = strings.Cut(strings.ReplaceAll(documented, "'", ""), "\n")
+	_, documented, _ := strings.Cut(string(manual), " ~* ")
+	documented, _, _ = strings.Cut(documented, "\n")
 	exec(t, source, "SELECT 15; SET last v")
 	for _, rules := range []string{"+@all -memory", "+@all -info", documented} {
 		wantKeys(t, mustRun(t, as(rules), server(target), Options{Settle: quick}), "missing last")

@@ -50,7 +50,7 @@ func viewerLine(t *testing.T, addr string) []string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	line := regexp.MustCompile(`(?m)^cairn (cluster acl .* viewer .*)$`).FindSubmatch(text)
+	line := regexp.MustCompile(`(?m)^cairn (cluster acl .* viewer .*) < viewer.txt$`).FindSubmatch(text)
 	if line == nil {
 		t.Fatal("docs/guides/console.md has no command that creates the viewer")
 	}
@@ -70,7 +70,9 @@ func viewerLine(t *testing.T, addr string) []string {
 func TestCluster(t *testing.T) {
 	testnode.Parallel(t)
 	nodes := testnode.StartCluster(t, 2)
-	if out, err := exec.Command(testnode.Binary(t), viewerLine(t, nodes[0].Addr())...).CombinedOutput(); err != nil {
+	create := exec.Command(testnode.Binary(t), viewerLine(t, nodes[0].Addr())...)
+	create.Stdin = strings.NewReader("secret\n")
+	if out, err := create.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
 	viewer := openConsole(t, Options{}, nodes[0].Addr())

@@ -126,7 +126,7 @@ func (f *newNode) check(nodes []*newNode) error {
 		case strings.Contains(text, "cluster support disabled"):
 			return errors.New("it is not in cluster mode: start it with cluster-enabled yes")
 		case strings.Contains(text, "NOAUTH"), strings.Contains(text, "WRONGPASS"):
-			return fmt.Errorf("%w Pass the nodes' requirepass with --password or CAIRN_PASSWORD", err)
+			return fmt.Errorf("%w Pass the nodes' requirepass with --password-file or CAIRN_PASSWORD", err)
 		}
 		return fmt.Errorf("it does not respond (%w): start it, and check that this machine can reach it", err)
 	}

@@ -374,7 +374,7 @@ func (a *assessment) checkVoters() {
 	lost := voters - int64(len(g.Answering))
 	if refusing > 0 {
 		a.warn("%d of %d nodes reject this user or password: this report is incomplete", refusing, len(a.answers))
-		a.suggest("Pass the password that all nodes accept, with REDISCLI_AUTH or --password.", "")
+		a.suggest("Pass the password that all nodes accept, with REDISCLI_AUTH or --password-file.", "")
 		lost = min(lost, int64(silent))
 	}
 	if lost > 0 {

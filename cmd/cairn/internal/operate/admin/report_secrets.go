@@ -48,9 +48,9 @@ func (a *assessment) noteOpenBus() {
 // warnPasswordOverridden includes the remedy in the warning, because the usual next step of a
 // rotation, a restart, would stop replication.
 func (a *assessment) warnPasswordOverridden(addr string) {
-	remedy := "cairn cluster acl " + a.SeenBy + " setuser default '>NEW'"
+	remedy := "cairn cluster acl " + a.SeenBy + " setuser default - < NEW_PASSWORD_FILE"
 	if a.base.standalone {
-		remedy = "ACL SETUSER default >NEW, then CONFIG REWRITE or ACL SAVE"
+		remedy = "in a session of cairn cli, ACL SETUSER default >NEW, then CONFIG REWRITE or ACL SAVE"
 	}
 	a.warnTentatively("password of "+addr, -1, "%s: the default user has its own definition, and rejects the password in "+
 		"requirepass-file. Add it before any node restarts: %s", addr, remedy)

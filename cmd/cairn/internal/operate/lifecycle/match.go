@@ -95,7 +95,7 @@ func (o *Operator) describeNew(ctx context.Context, n NewNode) (*profile, error)
 			return nil, fmt.Errorf("%s: %w: start the node, and check that this machine can reach it", n.Addr, state.Err)
 		}
 	}
-	return nil, fmt.Errorf("%s rejects this user or password: configure it with the cluster's credentials, or pass its own credentials as redis://USER:PASSWORD@%[1]s", n.Addr)
+	return nil, fmt.Errorf("%s rejects this user or password: configure it with the cluster's credentials, or pass its password with --new-node-password-file, and its user as redis://USER@%[1]s", n.Addr)
 }
 
 // compare records how a new node differs from ref, a primary. Replicas receive their primary's

@@ -21,7 +21,7 @@ func sourceTopology(ctx context.Context, source wire.Endpoint, addr string) (t w
 	})
 	switch {
 	case wire.IsReply(err, "NOAUTH"):
-		err = fmt.Errorf("%s requires a password: include it in the URL, as in redis://user:password@host:port", addr)
+		err = fmt.Errorf("%s requires a password: use --follow-password-file, or set CAIRN_FOLLOW_PASSWORD", addr)
 	case err != nil && source.TLS != nil && source.TLS.GetClientCertificate == nil && errors.As(err, new(*net.OpError)):
 		// TLS 1.3 reports a missing client certificate after the handshake, or just closes the
 		// connection.

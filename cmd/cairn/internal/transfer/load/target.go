@@ -34,7 +34,7 @@ func inspectTarget(ctx context.Context, e wire.Endpoint) (target, error) {
 	defer conn.CloseOnDone(ctx)()
 	switch t.topology, err = conn.Topology(e.Addr); {
 	case wire.IsReply(err, "NOAUTH"):
-		return t, fmt.Errorf("%s requires a password: use --password, or set CAIRN_PASSWORD", e.Addr)
+		return t, fmt.Errorf("%s requires a password: use --password-file, or set CAIRN_PASSWORD", e.Addr)
 	case err != nil:
 		return t, err
 	case len(t.topology.Shards) == 0:
