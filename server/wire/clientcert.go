@@ -2,6 +2,7 @@ package wire
 
 import (
 	"crypto/tls"
+	"crypto/x509"
 	"fmt"
 	"sync"
 	"time"
@@ -22,7 +23,7 @@ func (c *clientCert) get(*tls.CertificateRequestInfo) (*tls.Certificate, error) 
 	defer c.mu.Unlock()
 	next, err := tls.LoadX509KeyPair(c.certFile, c.keyFile)
 	switch {
-	case validNow(c.current) && (err != nil || !validNow(&next)):
+	case c.current != nil && validNow(c.current.Leaf) && (err != nil || !validNow(next.Leaf)):
 	case err != nil:
 		return nil, fmt.Errorf("--cert and --cert-key: %w", err)
 	default:
@@ -31,7 +32,7 @@ func (c *clientCert) get(*tls.CertificateRequestInfo) (*tls.Certificate, error) 
 	return c.current, nil
 }
 
-func validNow(c *tls.Certificate) bool {
+func validNow(c *x509.Certificate) bool {
 	now := time.Now()
-	return c != nil && c.Leaf != nil && !now.Before(c.Leaf.NotBefore) && !now.After(c.Leaf.NotAfter)
+	return c != nil && !now.Before(c.NotBefore) && !now.After(c.NotAfter)
 }

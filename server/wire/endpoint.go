@@ -4,13 +4,11 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
 	"net"
 	"net/url"
-	"os"
 	"strconv"
 	"strings"
 )
@@ -77,7 +75,7 @@ func (a Access) urlTLS(host string) (*tls.Config, error) {
 	conf := &tls.Config{ServerName: host, MinVersion: tls.VersionTLS12}
 	if a.CACert != "" {
 		var err error
-		if conf.RootCAs, err = loadCAs(a.CACert); err != nil {
+		if conf.RootCAs, err = caFileAt(a.CACert).get(); err != nil {
 			return nil, fmt.Errorf("--cacert: %w", err)
 		}
 	}
@@ -90,35 +88,6 @@ func (a Access) urlTLS(host string) (*tls.Config, error) {
 	conf.GetClientCertificate = (&clientCert{certFile: a.Cert, keyFile: a.Key}).get
 	_, err := conf.GetClientCertificate(nil)
 	return conf, err
-}
-
-// loadCAs returns the system's CAs and those in a PEM file.
-func loadCAs(file string) (*x509.CertPool, error) {
-	pem, err := os.ReadFile(file)
-	if err != nil {
-		return nil, err
-	}
-	pool, err := x509.SystemCertPool()
-	if err != nil {
-		pool = x509.NewCertPool()
-	}
-	if !pool.AppendCertsFromPEM(pem) {
-		return nil, fmt.Errorf("%s contains no PEM certificate", file)
-	}
-	return pool, nil
-}
-
-// withCurrentCAs updates a configuration from urlTLS, because a program can outlast a CA. While the
-// file is unusable, the CAs from the program's start apply.
-func withCurrentCAs(conf *tls.Config, file string) *tls.Config {
-	if conf.RootCAs == nil || file == "" {
-		return conf
-	}
-	if pool, err := loadCAs(file); err == nil {
-		conf = conf.Clone()
-		conf.RootCAs = pool
-	}
-	return conf
 }
 
 // String returns the address, without the credentials.
