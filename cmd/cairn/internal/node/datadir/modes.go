@@ -8,6 +8,8 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
+	"syscall"
 
 	"github.com/cairndb/cairn/engine/notice"
 	"github.com/cairndb/cairn/server/config"
@@ -18,8 +20,14 @@ const (
 	otherSearch fs.FileMode = 0o001 // reaches an entry by its name, but cannot list the directory
 )
 
-// sensitive matches the entries besides ownNames that may hold data or secrets.
-var sensitive = []string{"*.rdb", "*.conf", "*.conf.*", "*.acl", "*.log*"}
+var (
+	// movable matches the entries that may be symbolic links to another disk.
+	movable = slices.Concat(ownNames, []string{"checkpoints", "log-damaged-*", "rollback", "search", "spill"})
+	// sensitive matches the other entries that are known to hold data or secrets.
+	sensitive = []string{"*.rdb", "*.conf", "*.conf.*", "*.acl", "*.log*"}
+	// shareable matches operators' files that other users may need, and that Cairn does not write.
+	shareable = []string{"*.crt", "*.pem", "*.pid"}
+)
 
 // Create creates the data directory if it does not exist.
 func Create(conf *config.Config) error {
@@ -36,25 +44,29 @@ func Create(conf *config.Config) error {
 }
 
 // Restrict removes the access of users outside the owner and group from the data directory, and
-// from the node's files in it. The files are thus protected even if the directory's mode cannot be
-// changed, as on a volume that root owns. Unrelated files keep their modes.
+// from the node's files in it. If other users can still enter the directory, as on a volume that
+// root owns, every entry with the store's owner counts as the node's, so that the protection does
+// not depend on a list of names. Otherwise unrelated files keep their modes.
 func Restrict(conf *config.Config, log *slog.Logger) {
 	dir := conf.Dir()
 	r := restriction{conf: conf}
-	// A sticky directory, such as /tmp, is meant to be shared.
-	if info, err := os.Stat(dir); err == nil && info.Mode()&fs.ModeSticky == 0 {
+	if info, err := os.Stat(dir); err == nil {
 		if err := r.apply(dir, info); err != nil {
 			notice.Log(log, "cannot change the mode of the data directory; restricting only its files", "err", err)
 		}
 	}
+	info, err := os.Stat(dir)
+	open := err != nil || info.Mode()&otherSearch != 0
 	entries, err := os.ReadDir(dir)
 	for _, entry := range entries {
 		name, path := entry.Name(), filepath.Join(dir, entry.Name())
-		if matches(ownNames, name) {
-			if target, err := filepath.EvalSymlinks(path); err == nil { // it may be on another disk
+		switch {
+		case matches(movable, name):
+			if target, err := filepath.EvalSymlinks(path); err == nil {
 				path = target
 			}
-		} else if !matches(sensitive, name) && !configured(conf, path) {
+		case matches(sensitive, name), configured(conf, path), open && mayBeOwn(dir, entry):
+		default:
 			continue
 		}
 		err = cmp.Or(err, r.applyToTree(path))
@@ -65,6 +77,23 @@ func Restrict(conf *config.Config, log *slog.Logger) {
 	if err != nil {
 		log.Warn("failed to remove other users' access to a file in the data directory", "err", err)
 	}
+}
+
+// mayBeOwn reports whether the node may have created an entry. It creates no hidden directories.
+func mayBeOwn(dir string, entry fs.DirEntry) bool {
+	if matches(shareable, entry.Name()) || entry.IsDir() && strings.HasPrefix(entry.Name(), ".") {
+		return false
+	}
+	return ownerOf(filepath.Join(dir, entry.Name())) == ownerOf(filepath.Join(dir, "CAIRN"))
+}
+
+// ownerOf returns the ID of the user who owns path, or of this process if that is unknown.
+func ownerOf(path string) int {
+	var st syscall.Stat_t
+	if syscall.Lstat(path, &st) != nil {
+		return os.Geteuid()
+	}
+	return int(st.Uid)
 }
 
 type restriction struct {
@@ -87,6 +116,9 @@ func (r *restriction) applyToTree(root string) (first error) {
 }
 
 func (r *restriction) apply(path string, info fs.FileInfo) error {
+	if info.IsDir() && info.Mode()&fs.ModeSticky != 0 { // meant to be shared, like /tmp
+		return nil
+	}
 	remove := otherAccess
 	if info.Mode()&remove != 0 && holdsPublicFile(r.conf, path) {
 		if !info.IsDir() {
