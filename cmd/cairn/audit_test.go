@@ -14,7 +14,8 @@ import (
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
-// expectAudit stops a node and compares its audit log. No line may contain "hush".
+// expectAudit stops a node and compares its audit log, except for the commands with which the loader
+// prepares its connections. No line may contain "hush".
 func expectAudit(t *testing.T, n *testnode.Node, file string, want ...string) {
 	t.Helper()
 	if err := n.Stop(time.Minute); err != nil {
@@ -32,6 +33,9 @@ func expectAudit(t *testing.T, n *testnode.Node, file string, want ...string) {
 		}
 		if err := json.Unmarshal([]byte(line), &l); err != nil || l.Client == "" {
 			t.Fatalf("%s: %v", line, err)
+		}
+		if l.Command == "client|import-source" || slices.Equal(l.Args, []string{"proto-max-bulk-len"}) {
+			continue
 		}
 		got = append(got, strings.Join(strings.Fields(fmt.Sprintln(l.Class, l.User, l.Command, l.Args, l.Result, l.Error, l.Reason, l.Object)), " "))
 	}
@@ -100,4 +104,33 @@ func TestToolsAreAudited(t *testing.T) {
 	expectAudit(t, n, file, "admin default acl|setuser [jobs on >(redacted) ~{q}* +@all -@admin] ok",
 		"admin jobs flushall [{q}*] started", "admin jobs flushall [{q}*] ok",
 		"admin default keys|delete [old:*] started", "admin default keys|delete [old:*] ok")
+}
+
+func TestBulkDeletionsAreAudited(t *testing.T) {
+	testnode.Parallel(t)
+	dir := t.TempDir()
+	file, commands, url := filepath.Join(dir, "audit.json"), filepath.Join(dir, "commands.resp"), "file://"+t.TempDir()
+	n := testnode.StartCairn(t, "--audit-file", file, "--audit-classes", "denied", "--backup-url", url, "--backup-recipients", "none")
+	do(t, n.Port, "MSET", "{acme}a", "hush", "old:1", "hush")
+	cairn(t, exitOK, "backup", n.Addr(), "--name", "before")
+	do(t, n.Port, "CONFIG", "SET", "audit-classes", "admin")
+	do(t, n.Port, "SET", "old:2", "hush")
+	writeText(t, commands, "*1\r\n$8\r\nFLUSHALL\r\n")
+	cairn(t, exitOK, "load", n.Addr(), commands, "--namespace", "acme", "--replace")
+	cairn(t, exitOK, "restore", url, "--at", "before", "--into", n.Addr(), "--replace", "--exact", "--db", "0", "--match", "old:*", "--yes")
+	expectAudit(t, n, file, "admin default config|set [audit-classes admin] ok",
+		"admin default load|flushall [{acme}*] started", "admin default load|flushall [{acme}*] ok",
+		"admin default restore|exact [db=[0] old:*] started", "admin default restore|exact [db=[0] old:*] ok")
+}
+
+func TestProtectionOfNamespaceIsAudited(t *testing.T) {
+	testnode.Parallel(t)
+	nodes := testnode.StartCluster(t, 2, "--audit-file", "audit.json", "--audit-classes", "denied")
+	do(t, nodes[0].Port, "CAIRN.ACL", "SETUSER", "jobs", "on", ">hush", "~{b}*", "+@all", "-@admin")
+	do(t, nodes[0].Port, "SET", "{b}a", "hush")
+	proxy := testnode.StartProxy(t, nodes[0], "--namespace", "jobs=b")
+	if v, err := proxy.Do("FLUSHALL"); !strings.HasPrefix(v.Text, "NOPERM") {
+		t.Fatalf("got %v, %v; want NOPERM", v, err)
+	}
+	expectAudit(t, nodes[0], filepath.Join(nodes[0].Dir, "audit.json"), "denied default flushall [] denied namespace {b}")
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/engine/keys"
+	"github.com/cairndb/cairn/server/internal/audit"
 )
 
 // A proxy's client that has no namespace shares its databases with those that have one. The node
@@ -19,7 +20,10 @@ func (s *Session) Protect(prefixes [][]byte) { s.protected = CopyArgs(prefixes) 
 const AllDatabases = -1
 
 // MayFlush reports whether a logical database has no protected keys. Otherwise it has replied.
-func (c *Ctx) MayFlush(db int) bool {
+func (c *Ctx) MayFlush(db int) bool { return c.MayFlushWith(c.Cmd, c.Args, db) }
+
+// MayFlushWith is like MayFlush, for a request that a proxy is about to send.
+func (c *Ctx) MayFlushWith(cmd *Command, args [][]byte, db int) bool {
 	first, last := db, db
 	if db == AllDatabases {
 		first, last = 0, c.Node.Store.Databases()-1
@@ -31,6 +35,7 @@ func (c *Ctx) MayFlush(db int) bool {
 				return false
 			}
 			if found {
+				c.auditProtection(cmd, args, prefix)
 				c.Out.Error("NOPERM This command would remove the keys of the namespace " + Excerpt(prefix) +
 					" of cairn proxy; use a database without namespaces, or connect to the nodes")
 				return false
@@ -38,6 +43,15 @@ func (c *Ctx) MayFlush(db int) bool {
 		}
 	}
 	return true
+}
+
+// auditProtection records a request that was denied to protect the namespace with a prefix.
+func (c *Ctx) auditProtection(cmd *Command, args [][]byte, prefix []byte) {
+	if c.Node.Audit.Enabled(audit.Denied) {
+		e := c.AuditEvent(audit.Denied, cmd.Name)
+		e.Args, e.Result, e.Reason, e.Object = auditArgs(cmd, args), audit.Rejected, "namespace", audit.Text(prefix)
+		c.Node.Audit.Record(e)
+	}
 }
 
 func (c *Ctx) hasKeyWithTag(db int, prefix []byte) (found bool, err error) {

@@ -14,17 +14,20 @@ import (
 var auditCommands = []*command.Command{{
 	Name: "cairn.audit", Arity: -4, Flags: proxyFlags, Run: reportOperation,
 	Categories: []string{"connection"}, Group: "connection", Since: "1.0.0", Complexity: "O(1)",
-	Summary: "Records a destructive operation in the audit log. Used by the proxy, the console and cairn keys delete.",
+	Summary: "Records a destructive operation in the audit log. Used by the proxy, the console and other cairn commands.",
 	Args:    []arg.Doc{arg.String("operation"), arg.String("result"), arg.String("name").Many()},
 }}
 
 var (
-	reportedOperations = []string{"flushdb", "flushall", "keys|delete", "console|delete", "console|edit", "console|rename"}
-	reportedResults    = []audit.Result{audit.Started, audit.OK, audit.Failed}
+	reportedOperations = []string{
+		"flushdb", "flushall", "keys|delete", "load|flushdb", "load|flushall", "restore|exact",
+		"console|delete", "console|edit", "console|rename",
+	}
+	reportedResults = []audit.Result{audit.Started, audit.OK, audit.Failed}
 )
 
 func reportOperation(c *command.Ctx) {
-	const maxNames = 2
+	const maxNames = 128
 	operation, result, names := strings.ToLower(string(c.Args[1])), audit.Result(strings.ToLower(string(c.Args[2]))), c.Args[3:]
 	if !slices.Contains(reportedOperations, operation) || !slices.Contains(reportedResults, result) || len(names) > maxNames {
 		c.SyntaxError()

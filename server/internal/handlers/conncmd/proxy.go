@@ -135,7 +135,7 @@ func proxyMayFlush(c *command.Ctx) {
 	}
 	if text := c.ACLError(c.Node, cmd, c.Args[2:]); text != "" {
 		c.Out.Error(text)
-	} else if c.MayFlush(db) {
+	} else if c.MayFlushWith(cmd, c.Args[2:], db) {
 		c.Out.OK()
 	}
 }

@@ -272,6 +272,8 @@ func (j *intoJob) deleteNewer(ctx context.Context, view *backupView) (deleted in
 	if err != nil {
 		return 0, l.Close(err)
 	}
+	end := l.Audit("restore|exact", 0, view.selection.auditNames())
+	defer func() { end(err == nil) }()
 	return j.send(l, "deleting", func(yield func([]string) error) error {
 		err := target.scan(ctx, view.selection, "", func(db int, name string) error {
 			if !view.selection.has(db, name) {

@@ -56,6 +56,21 @@ func (s *selection) has(db int, name string) bool {
 	})
 }
 
+// auditNames describes the selection for the audit log. The filters come first, because the log
+// truncates a long list.
+func (s *selection) auditNames() (names []string) {
+	if len(s.databases) > 0 {
+		names = append(names, fmt.Sprint("db=", s.databases))
+	}
+	if s.slots != nil {
+		names = append(names, fmt.Sprint("slots=", s.slots.Ranges()))
+	}
+	if len(s.patterns)+len(s.names) == 0 {
+		return append(names, "*")
+	}
+	return slices.Concat(names, s.patterns, s.names)
+}
+
 // String describes the selection for the plan.
 func (s *selection) String() string {
 	var alternatives []string

@@ -64,35 +64,22 @@ func (c *Client) Delete(ctx context.Context, s Selection) (Deleted, error) {
 	if err != nil {
 		return Deleted{}, err
 	}
-	c.auditDelete(ctx, s, "started")
+	end := remote.Audit{
+		Dial: c.dial, Pool: &c.pool, Nodes: func(context.Context) []string { return c.primariesOf(slotsOf(s.Match)) },
+		Operation: "keys|delete", DB: s.DB, Names: []string{s.Match},
+	}.Start(ctx)
 	deleted, err := c.deleteMatching(ctx, s, n)
-	result := "ok"
-	if err != nil || deleted.Denied > 0 {
-		result = "error"
-	}
-	c.auditDelete(ctx, s, result)
+	end(err == nil && deleted.Denied == 0)
 	return deleted, err
 }
 
-// auditDelete reports a deletion to the audit log of each primary, even after an interrupt.
-func (c *Client) auditDelete(ctx context.Context, s Selection, result string) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), replyGrace)
-	defer cancel()
-	var reports sync.WaitGroup
-	reported := map[string]bool{"": true}
-	for slot, affected := range slotsOf(s.Match) {
-		if node := c.primaryOf(uint16(slot)); affected && !reported[node] {
-			reported[node] = true
-			reports.Go(func() {
-				// The deletion reports unreachable nodes, and older nodes do not know the command.
-				_ = c.use(ctx, node, s.DB, func(cn *remote.Conn) error {
-					_, err := cn.Do("CAIRN.AUDIT", "keys|delete", result, s.Match)
-					return err
-				})
-			})
+func (c *Client) primariesOf(slots *slotSet) (nodes []string) {
+	for slot, affected := range slots {
+		if node := c.primaryOf(uint16(slot)); affected && node != "" && !slices.Contains(nodes, node) {
+			nodes = append(nodes, node)
 		}
 	}
-	reports.Wait()
+	return nodes
 }
 
 func (c *Client) deleteMatching(ctx context.Context, s Selection, n keyspaceStats) (Deleted, error) {

@@ -238,17 +238,19 @@ const allDatabases = -1
 
 // wipe deletes the keys of some of the source's slots, or of all for nil, from a database.
 func (l *Loader) wipe(slots *wire.Shard, db int) error {
+	if err := l.awaitAll(); err != nil {
+		return err
+	}
+	end, failed := l.auditWipe(slots, db), l.failed.Load()
 	err := l.wipeOnce(slots, db)
 	if err == nil && l.Namespace != "" && l.topology.Cluster {
-		return l.wipeOnce(slots, db) // a scan ends early if the namespace's slot leaves the node
+		err = l.wipeOnce(slots, db) // a scan ends early if the namespace's slot leaves the node
 	}
+	end(err == nil && l.failed.Load() == failed)
 	return err
 }
 
 func (l *Loader) wipeOnce(slots *wire.Shard, db int) error {
-	if err := l.awaitAll(); err != nil {
-		return err
-	}
 	owners, err := l.currentOwners(l.ctx)
 	if err != nil {
 		return err
