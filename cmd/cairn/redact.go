@@ -8,6 +8,7 @@ import (
 	"strings"
 	"unsafe"
 
+	"github.com/cairndb/cairn/server/acl"
 	"github.com/cairndb/cairn/server/config"
 )
 
@@ -87,6 +88,9 @@ func addressPassword(arg string) (from, to int) {
 // loginInText matches a URL in a message up to the end of its password.
 var loginInText = regexp.MustCompile(`(://[^:/\s]*:)\S+@`)
 
+// ruleInText matches the ACL rule in an error reply. Redis and older releases do not redact it.
+var ruleInText = regexp.MustCompile(`(?s)(?:SETUSER modifier|acl selector starting at) '(.*)'(?:: [A-Z]|\.)`)
+
 // redactError removes the passwords of URLs and of ACL rules from the error of a command line.
 func redactError(text string, args []string) string {
 	for _, arg := range args {
@@ -97,9 +101,9 @@ func redactError(text string, args []string) string {
 				text = strings.ReplaceAll(text, ":"+form+"@", ":PASSWORD@")
 			}
 		}
-		if strings.IndexAny(arg, "<>#!") == 0 {
-			text = strings.ReplaceAll(text, "modifier '"+arg+"'", "modifier '"+arg[:1]+"PASSWORD'")
-		}
+	}
+	if m := ruleInText.FindStringSubmatchIndex(text); m != nil && !strings.Contains(text, "(redacted") {
+		text = text[:m[2]] + acl.Redact(text[m[2]:m[3]], "PASSWORD") + text[m[3]:]
 	}
 	// Other URLs come from the environment or from files.
 	return loginInText.ReplaceAllStringFunc(text, func(url string) string {

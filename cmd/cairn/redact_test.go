@@ -59,3 +59,22 @@ func TestErrorsOmitPasswords(t *testing.T) {
 		check("PASSWORD@", "server", url)
 	}
 }
+
+func TestRuleErrorsOmitPasswords(t *testing.T) {
+	testnode.Parallel(t)
+	addr := testnode.StartClusterNodes(t, 1)[0].Addr()
+	check := func(want string, args ...string) {
+		t.Helper()
+		if _, stdout, stderr := runCommand(args...); strings.Contains(stdout+stderr, "hush") || !strings.Contains(stdout+stderr, want) {
+			t.Errorf("%q: want %q and no password in:\n%s%s", args, want, stdout, stderr)
+		}
+	}
+	for _, rule := range []string{"on >hush", "(>hush +get)", "hush", "<hush", "#hush", "(>hush"} {
+		check("(redacted", "cluster", "acl", addr, "setuser", "z", "on", rule)
+		check("(redacted", "cli", addr, "acl", "setuser", "z", "on", rule)
+		if old := "ERR Error in ACL SETUSER modifier '" + rule + "': Syntax error"; strings.Contains(redactError(old, nil), "hush") {
+			t.Errorf("not redacted: %s", old)
+		}
+	}
+	check("expected setuser NAME", "cluster", "acl", addr, "setuser z on >hush")
+}

@@ -3,7 +3,6 @@ package acl
 import (
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 )
 
@@ -83,21 +82,19 @@ func (u *Users) Parse(lines []Line) (users map[string]*Permissions, errs []*Line
 			err = r.apply(rules, u.table, u.AllChannels())
 		}
 		if err != nil {
-			errs = append(errs, &LineError{l.Number, withoutPassword(err, rules)})
+			errs = append(errs, &LineError{l.Number, withoutPassword(err)})
 		}
 		users[name] = r
 	}
 	return users, errs
 }
 
-// withoutPassword replaces the invalid rule in an error with its position, unless it is a rule for
-// commands, keys or channels. Any other word may be a password, or a part of one.
-func withoutPassword(err error, rules []string) error {
-	invalid, ok := errors.AsType[*RuleError](err)
-	if !ok || strings.IndexAny(invalid.Rule, "+-~%&(") == 0 && !strings.ContainsAny(invalid.Rule, "<>") {
-		return err
+// withoutPassword replaces an invalid rule that may contain a password with its position.
+func withoutPassword(err error) error {
+	if invalid, ok := errors.AsType[*RuleError](err); ok && MayHavePassword(invalid.Rule) {
+		return fmt.Errorf("rule %d: %w", invalid.Number, invalid.Err)
 	}
-	return fmt.Errorf("rule %d: %w", 1+slices.Index(rules, invalid.Rule), invalid.Err)
+	return err
 }
 
 // Adopt installs the users defined in the configuration. The default user is kept unless they

@@ -28,20 +28,24 @@ func afterAll(flag, reset, of string) string {
 	return fmt.Sprintf("Adding a pattern after the * pattern (or the '%s' flag) is not valid and does not have any effect. Try '%s' to start with an empty list of %s", flag, reset, of)
 }
 
-// RuleError reports a rule that cannot be applied.
+// RuleError reports a rule that cannot be applied. Unlike Redis's, its text omits passwords.
 type RuleError struct {
-	Rule string
-	Err  error
+	Rule   string
+	Number int // the rule's position, from 1; a selector is one rule
+	Err    error
 }
 
-func (e *RuleError) Error() string { return "'" + e.Rule + "': " + e.Err.Error() }
+func (e *RuleError) Error() string {
+	return "'" + Redact(e.Rule, fmt.Sprintf("(redacted rule %d)", e.Number)) + "': " + e.Err.Error()
+}
+
 func (e *RuleError) Unwrap() error { return e.Err }
 
 // UnmatchedError reports a selector without a closing parenthesis.
 type UnmatchedError struct{ Rule string }
 
 func (e *UnmatchedError) Error() string {
-	return "Unmatched parenthesis in acl selector starting at '" + e.Rule + "'."
+	return "Unmatched parenthesis in acl selector starting at '" + Redact(e.Rule, "(redacted)") + "'."
 }
 
 // isSpace reports whether r separates words. Other Unicode spaces are allowed in names.
@@ -75,9 +79,9 @@ func mergeSelectors(rules []string) (merged []string, err error) {
 
 // apply applies rules in order. If one is invalid, it returns a *RuleError and r must be discarded.
 func (r *Permissions) apply(rules []string, table Table, allChannels bool) error {
-	for _, rule := range rules {
+	for i, rule := range rules {
 		if err := r.rule(rule, table, allChannels); err != nil {
-			return &RuleError{rule, err}
+			return &RuleError{rule, i + 1, err}
 		}
 	}
 	root := r.selectors[0]

@@ -83,23 +83,14 @@ func isDirective(name []byte) bool {
 	return err == nil
 }
 
-// ruleWords are the ACL rules that have no operand.
-var ruleWords = strings.Fields(`on off nopass resetpass reset clearselectors sanitize-payload skip-sanitize-payload
-	allkeys resetkeys allchannels resetchannels allcommands nocommands resetdbs ` + acl.AllDatabases)
-
 // auditRule returns an argument of ACL SETUSER. Of a password or a hash, it keeps the operator,
 // which shows whether one was added or removed.
 func auditRule(text string, isUser bool) string {
 	if text != "" && strings.ContainsAny(text[:1], "><#!") {
 		return text[:1] + redactedArg
 	}
-	for i, word := range strings.Fields(text) { // a selector has several rules
-		word = strings.ToLower(strings.Trim(word, "()"))
-		public := word == "" || isUser && i == 0 || strings.ContainsAny(word[:1], "~%&+-") ||
-			strings.HasPrefix(word, "db=") || slices.Contains(ruleWords, word)
-		if !public {
-			return redactedArg
-		}
+	if isName := isUser && len(strings.Fields(text)) == 1; !isName && acl.MayHavePassword(text) {
+		return redactedArg
 	}
 	return audit.Text([]byte(text))
 }

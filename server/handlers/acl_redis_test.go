@@ -3,6 +3,7 @@ package handlers_test
 import (
 	"fmt"
 	"math/rand/v2"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -97,7 +98,7 @@ func compareUsers(t *testing.T, binary string, rules []string) {
 				args = append(args, strings.ReplaceAll(rules[r.IntN(len(rules))], "_", " "))
 			}
 			root.rules += fmt.Sprintf("%q ", args[3:])
-			root.same(wire.Value.String, args...)
+			root.same(withoutSecretRule, args...)
 		}
 		root.same(described, "ACL", "GETUSER", "u")
 		root.same(listed, "ACL", "LIST")
@@ -126,6 +127,16 @@ func compareUsers(t *testing.T, binary string, rules []string) {
 		user.ours.Close()
 		user.theirs.Close()
 	}
+}
+
+// secretRule matches the invalid rules in userRules that may contain a password, as Redis and as
+// Cairn quote them.
+var secretRule = regexp.MustCompile(`modifier '(?:(?:.* )?(?:[<>#]|nosuch)|.*\(redacted rule).*': `)
+
+// withoutSecretRule normalizes the reply to ACL SETUSER.
+func withoutSecretRule(v wire.Value) string {
+	v.Text = secretRule.ReplaceAllString(v.Text, "modifier ...: ")
+	return v.String()
 }
 
 // errorsOnly normalizes a reply so that only denials are compared.

@@ -98,6 +98,12 @@ var fromBoth = []Difference{
 		Commands: "acl|cat acl|setuser",
 	},
 	{
+		Name:     "passwords in ACL errors",
+		Cairn:    "An error of `ACL SETUSER` shows the position of a rule that may contain a password, such as an unknown word, in place of its text.",
+		Note:     "The error quotes the rule.",
+		Commands: "acl|setuser",
+	},
+	{
 		Name:  "tls-ciphers",
 		Cairn: "The order of the list has no effect, and RSA key exchange must be enabled explicitly. `SUITEB…` and `@SECLEVEL` above 2 restrict only the suites of TLS 1.2.",
 		Note:  "OpenSSL's full syntax applies, and also restricts certificates and curves.",
