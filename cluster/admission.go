@@ -1,8 +1,13 @@
 package cluster
 
 import (
+	"cmp"
+	"context"
 	"errors"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/cairndb/cairn/cluster/gossip"
 	"github.com/cairndb/cairn/cluster/internal/admission"
 	"github.com/cairndb/cairn/cluster/internal/peers"
 )
@@ -30,9 +35,44 @@ const secretSuffix = ".secret"
 // loadAdmission returns nil unless the node generates its bus secret.
 func loadAdmission(o *Options) (*admission.Keeper, error) {
 	if o.Secret != "" || o.TLS != nil {
-		return nil, nil
+		return nil, CheckBusSecret(*o)
 	}
 	return admission.Load(admission.Options{FS: o.FS, Path: o.ConfigFile + secretSuffix, Restricted: o.Restricted, Logger: o.Logger})
+}
+
+// CheckBusSecret returns the error with which Start rejects a configured secret that would separate
+// the node from members that use a generated one. It uses FS, ConfigFile, Secret and TLS.
+func CheckBusSecret(o Options) error {
+	if o.Secret == "" || o.TLS != nil { // all members switch to TLS at once
+		return nil
+	}
+	return admission.CheckConfigured(cmp.Or(o.FS, vfs.Default), o.ConfigFile+secretSuffix, o.Secret)
+}
+
+// resetSecrets deletes the generated secrets of a node that has left its cluster.
+func (c *Cluster) resetSecrets() error {
+	if c.admission != nil {
+		return c.admission.Reset()
+	}
+	return admission.Discard(c.o.FS, c.o.ConfigFile+secretSuffix, gossip.OpenKey)
+}
+
+// SetSecrets replaces the configured secrets of the bus; see gossip.Bus.SetSecrets. It deletes
+// generated secrets that the newest one supersedes, because they would prevent the next start.
+func (c *Cluster) SetSecrets(history []string) {
+	c.bus.SetSecrets(history)
+	if err := admission.Discard(c.o.FS, c.o.ConfigFile+secretSuffix, history[0]); err != nil {
+		c.log.Warn("cluster: failed to delete the generated bus secret; delete the file before the next start", "err", err)
+	}
+}
+
+// RejectedBy reports whether the handshake with the bus at addr fails.
+func (c *Cluster) RejectedBy(ctx context.Context, addr string) bool {
+	conn, err := c.bus.Dial(ctx, addr, kindShard)
+	if err == nil {
+		_ = conn.Close()
+	}
+	return errors.Is(err, gossip.ErrHandshake)
 }
 
 // GeneratesSecret reports whether the bus has neither cluster-bus-secret nor TLS.

@@ -34,9 +34,6 @@ func (c *Cluster) BusPort() int { return c.bus.Port() }
 // Protected reports whether the bus accepts traffic only from the cluster's nodes.
 func (c *Cluster) Protected() bool { return c.bus.Protected() }
 
-// SetSecrets replaces the secrets of the bus; see gossip.Bus.SetSecrets.
-func (c *Cluster) SetSecrets(history []string) { c.bus.SetSecrets(history) }
-
 // Traffic returns the bus's traffic counters.
 func (c *Cluster) Traffic() (sent, received uint64) { return c.bus.Traffic() }
 

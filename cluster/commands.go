@@ -189,8 +189,8 @@ func (c *Cluster) Leave(hard bool, check func() error) (replica bool, err error)
 			return nil
 		})
 	}
-	if err == nil && c.admission != nil {
-		err = c.admission.Reset()
+	if err == nil {
+		err = c.resetSecrets()
 	}
 	return replica, errors.Join(err, c.group.open(), c.peers.StartGossip())
 }

@@ -26,15 +26,16 @@ func (n *Node) Meet(ip string, port, busPort int, caller Login) <-chan error {
 		n.Cluster.Meet(ip, port, busPort)
 		return nil
 	}
-	m := &meeting{n, net.JoinHostPort(ip, strconv.Itoa(port)), caller}
+	m := &meeting{n, net.JoinHostPort(ip, strconv.Itoa(port)), net.JoinHostPort(ip, strconv.Itoa(busPort)), caller}
 	return n.Cluster.MeetAfter(ip, busPort, m.prepare)
 }
 
 // meeting is one CLUSTER MEET.
 type meeting struct {
-	n      *Node
-	addr   string
-	caller Login
+	n       *Node
+	addr    string
+	busAddr string
+	caller  Login
 }
 
 func (m *meeting) reject(format string, args ...any) error {
@@ -61,7 +62,7 @@ func (m *meeting) prepare(ctx context.Context) error {
 			return nil
 		}
 	}
-	return m.exchangeAfterLogin(p)
+	return m.exchangeAfterLogin(ctx, p)
 }
 
 // connect returns the reply to CLUSTER INFO without a login. The port may be a TLS port.
@@ -111,9 +112,9 @@ type deniedError string
 
 func (e deniedError) Error() string { return string(e) }
 
-func (m *meeting) exchangeAfterLogin(p *peer) (err error) {
+func (m *meeting) exchangeAfterLogin(ctx context.Context, p *peer) (err error) {
 	for _, login := range m.logins() {
-		err = m.exchange(p, login)
+		err = m.exchange(ctx, p, login)
 		if _, denied := errors.AsType[deniedError](err); !denied {
 			return err
 		}
@@ -123,7 +124,7 @@ func (m *meeting) exchangeAfterLogin(p *peer) (err error) {
 }
 
 // exchange logs in, and exchanges the secrets unless the other node cannot use them.
-func (m *meeting) exchange(p *peer, login Login) (err error) {
+func (m *meeting) exchange(ctx context.Context, p *peer, login Login) (err error) {
 	switch {
 	case login.Password == "":
 	case login.User == "":
@@ -145,6 +146,8 @@ func (m *meeting) exchange(p *peer, login Login) (err error) {
 		return m.reject("belongs to another cluster: its cluster ID is %s, and this node's is %s", id, group.Cluster)
 	case state == "" && c.NeedsSecret():
 		return m.reject("runs a release that cannot receive the generated bus secret: upgrade it")
+	case state == cluster.BusConfigured && c.RejectedBy(ctx, m.busAddr): // its secret may be the generated one
+		return m.reject("uses cluster-bus-secret or tls-cluster, unlike this node: restart this node with the same settings")
 	case state == "" || state == cluster.BusConfigured:
 		return nil
 	}

@@ -17,7 +17,7 @@ import (
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
-// In these tests, no directive mentions the cluster bus.
+// In these tests, a cluster starts without directives for the cluster bus.
 
 const clusterPassword = "correct-horse"
 
@@ -273,7 +273,71 @@ func TestFirstPasswordClosesTheBus(t *testing.T) {
 	awaitStatusNote(t, a, "need a password too: "+b.Addr())
 }
 
-// TestUpgradeClosesTheBus upgrades a cluster that has a password, and then downgrades one node.
+// TestRotateGeneratedSecret follows the documented switch from a generated secret to a new one.
+func TestRotateGeneratedSecret(t *testing.T) {
+	testnode.Parallel(t)
+	program, file := testnode.Binary(t), filepath.Join(t.TempDir(), "bus-secret")
+	configured := append([]string{"--cluster-bus-secret-file", file}, withPassword...)
+	write := func(secret string) {
+		if err := errors.Join(os.WriteFile(file+".new", []byte(secret+"\n"), 0o600), os.Rename(file+".new", file)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	restart := func(n *testnode.Node) error {
+		n.Kill()
+		n.SetArgs(append([]string{"--cluster-enabled", "yes", "--cluster-node-timeout", testnode.NodeTimeout}, configured...)...)
+		return n.Start()
+	}
+	generating := append([]string{"--enable-protected-configs", "yes"}, withPassword...)
+	a, b := startMember(t, program, clusterPassword, generating...), startMember(t, program, clusterPassword, generating...)
+	if err := testnode.FormCluster([]*testnode.Node{a, b}, time.Minute); err != nil {
+		t.Fatal(err)
+	}
+	wantClosed(t, a, b)
+	const cause = "differs from the secret that the cluster has generated"
+	if v, _ := a.Do("CONFIG", "PERSIST", "cluster-bus-secret", "new"); !strings.Contains(v.Text, cause) {
+		t.Errorf("CONFIG PERSIST: got %v, want an error with %q", v, cause)
+	}
+	write("new")
+	if err := restart(a); err == nil || !strings.Contains(err.Error()+a.Log(), cause) {
+		t.Fatalf("got %v, want an error with %q", err, cause)
+	}
+	restartEach := func() {
+		t.Helper()
+		for _, n := range []*testnode.Node{a, b} {
+			if err := restart(n); err != nil {
+				t.Fatal(err)
+			}
+			awaitWhole(t, a, b)
+			mustMeet(t, b, a)
+		}
+	}
+	write(firstSecret(t, a))
+	restartEach()
+	write("new")
+	for _, n := range []*testnode.Node{a, b} {
+		poll.Until(t, "the generated secret is deleted", func() bool {
+			_, err := os.Stat(secretFile(n))
+			return errors.Is(err, os.ErrNotExist)
+		})
+	}
+	restartEach()
+}
+
+func TestMeetMemberWithConfiguredSecret(t *testing.T) {
+	testnode.Parallel(t)
+	program := testnode.Binary(t)
+	for password, args := range map[string][]string{"": nil, clusterPassword: withPassword} {
+		configured := append([]string{"--cluster-bus-secret", "shared"}, args...)
+		member := startMember(t, program, password, configured...)
+		wantRejection(t, startMember(t, program, password, args...), member, "uses cluster-bus-secret or tls-cluster")
+		mustMeet(t, startMember(t, program, password, configured...), member)
+		awaitClusterField(t, "cluster_known_nodes", "2", member)
+	}
+}
+
+// TestUpgradeClosesTheBus upgrades a cluster that has a password. It downgrades one node while the
+// bus is closing, and one after it has closed.
 func TestUpgradeClosesTheBus(t *testing.T) {
 	testnode.Parallel(t)
 	u := newUpgrade(t, testnode.ReleasedBinary(t))
@@ -293,6 +357,10 @@ func TestUpgradeClosesTheBus(t *testing.T) {
 	mustMeet(t, stranger, a)
 	awaitLog(t, a, "it can join only after a login")
 	mustMeet(t, add(u.new), c)
+	awaitWhole(t, u.nodes...)
+	u.restart(b, u.new)
+	awaitWhole(t, u.nodes...)
+	u.restart(b, u.old)
 	awaitWhole(t, u.nodes...)
 	u.restart(b, u.new)
 	awaitWhole(t, u.nodes...)

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os/user"
 
+	"github.com/cairndb/cairn/cluster"
 	"github.com/cairndb/cairn/cluster/gossip"
 	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/server/config"
@@ -30,6 +31,9 @@ func checkNextStart(next *config.Config) error {
 	}
 	bus := gossip.BusOptions{Bind: next.Bind(), Secret: next.ClusterBusSecret(), Plain: next.ClusterBusPlaintext()}
 	if bus.TLS, err = busTLS(next); err != nil {
+		return err
+	}
+	if err := cluster.CheckBusSecret(cluster.Options{ConfigFile: next.ClusterConfigFile(), Secret: bus.Secret, TLS: bus.TLS}); err != nil {
 		return err
 	}
 	return bus.CheckProtection()
