@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -46,6 +47,12 @@ func (c *clusterACLCmd) Run(out *output, access *accessFlags) error {
 		}
 	}
 	report, err := client.Users(ctx, addrs[0])
+	for _, password := range c.newPasswords(cmp.Or(client.Access.User, "default")) {
+		if err != nil { // the change may have revoked the previous password
+			client.Access.Password = password
+			report, err = client.Users(ctx, addrs[0])
+		}
+	}
 	switch {
 	case err != nil && len(c.Change) > 0: // the change may have affected our own user
 		return fmt.Errorf("the users were changed, but the nodes could not be compared: %w", err)
@@ -75,6 +82,22 @@ func (c *clusterACLCmd) readPasswords(out *output) error {
 	return err
 }
 
+// newPasswords returns the passwords that the change gives to a user, last first. That of nopass is
+// empty.
+func (c *clusterACLCmd) newPasswords(user string) (passwords []string) {
+	if len(c.Change) < 2 || !strings.EqualFold(c.Change[0], "setuser") || c.Change[1] != user {
+		return nil
+	}
+	for _, rule := range slices.Backward(c.Change[2:]) {
+		if password, ok := strings.CutPrefix(rule, ">"); ok {
+			passwords = append(passwords, password)
+		} else if strings.EqualFold(rule, "nopass") {
+			passwords = append(passwords, "")
+		}
+	}
+	return passwords
+}
+
 // check rejects a change that no node would accept.
 func (c *clusterACLCmd) check() error {
 	if len(c.Change) == 0 {
@@ -82,7 +105,8 @@ func (c *clusterACLCmd) check() error {
 	}
 	verb, verbs := strings.ToLower(c.Change[0]), []string{"setuser", "deluser", "share"}
 	if !slices.Contains(verbs, verb) || verb != "share" && len(c.Change) < 2 {
-		return usageError("%s: expected setuser NAME [RULE ...], deluser NAME ..., or share [NAME ...]%s", c.Change[0], didYouMean(verb, verbs))
+		// The word is not quoted, because misplaced quotes may have joined it with a password.
+		return usageError("expected setuser NAME [RULE ...], deluser NAME ..., or share [NAME ...]%s", didYouMean(verb, verbs))
 	}
 	return nil
 }

@@ -64,6 +64,14 @@ func TestClusterUsers(t *testing.T) {
 	acl(exitOK, "3 nodes have the same users: 2", "deluser", "bob")
 }
 
+func TestClusterACLChangesItsOwnPassword(t *testing.T) {
+	testnode.Parallel(t)
+	addr := testnode.StartCluster(t, 2)[0].Addr()
+	cairn(t, exitOK, "cluster", "acl", addr, "setuser", "default", "resetpass", ">one")
+	cairn(t, exitOK, "cluster", "acl", "--password", "one", addr, "setuser", "default", "<one", ">two")
+	cairn(t, exitOK, "cluster", "acl", "--password", "two", addr, "setuser", "default", "nopass")
+}
+
 // TestUsersOfLaterRelease checks that permissions revoked by a later release are also revoked on a
 // node that does not know all commands in the rules.
 func TestUsersOfLaterRelease(t *testing.T) {
