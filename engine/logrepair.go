@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	iofs "io/fs"
+	"slices"
 	"strings"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -106,7 +107,34 @@ func (p *LogRepair) ApplyUnattended() (kept string, err error) {
 	if err := p.Log.ApplyKeepingLost(kept); err != nil {
 		return "", err
 	}
+	if p.Log.Lost.End <= p.Log.End {
+		if err := wal.MarkRedundant(dir.FS, kept); err != nil {
+			return "", err
+		}
+	}
 	return kept, dir.PruneCutLogDirs()
+}
+
+// UnreplacedLogCuts returns the directories of the automatic log repairs of the store in dir that
+// may hold the only copy of a write. A purge keeps them. For the server.
+func UnreplacedLogCuts(dir string, fs vfs.FS) ([]string, error) {
+	paths, err := datadir.Dir{FS: fs, Path: dir}.CutLogDirs()
+	return slices.DeleteFunc(paths, func(path string) bool { return wal.IsRedundant(fs, path) }), err
+}
+
+// redundantLogCuts returns the directories of automatic log repairs whose records the log has had
+// since.
+func (s *Store) redundantLogCuts() ([]string, error) {
+	paths, err := s.dir.CutLogDirs()
+	return slices.DeleteFunc(paths, func(path string) bool {
+		// The server marks the directory before it forgets the cut, so one of the checks sees it.
+		if c, err := wal.ReadCut(s.o.FS, path); err == nil {
+			if regained, _, _ := c.Compare(s.log); regained {
+				return false
+			}
+		}
+		return !wal.IsRedundant(s.o.FS, path)
+	}), err
 }
 
 // LogCuts returns the parts that repairs have removed from the log of the store in dir, unless they

@@ -42,7 +42,7 @@ type PurgeProgress struct {
 }
 
 // PurgeResult describes a completed purge: no file of the store has data that a log record before
-// Offset has deleted. Time is when the purge began.
+// Offset has deleted, except for those of UnreplacedLogCuts. Time is when the purge began.
 type PurgeResult struct {
 	Offset Offset
 	Time   time.Time
@@ -378,7 +378,8 @@ func (p *purge) removeFiles(*purgeJob) error {
 	if err != nil {
 		return err
 	}
-	for _, path := range leftovers {
+	cuts, err := s.redundantLogCuts()
+	for _, path := range append(leftovers, cuts...) {
 		err = errors.Join(err, s.o.FS.RemoveAll(path))
 	}
 	return errors.Join(err, s.DiscardResync(), s.dir.Sync())

@@ -17,6 +17,7 @@ import (
 	"github.com/cairndb/cairn/engine/erasetest"
 	"github.com/cairndb/cairn/engine/fsutil"
 	"github.com/cairndb/cairn/engine/keys"
+	wal "github.com/cairndb/cairn/engine/log"
 )
 
 // purgeTest is a store with live keys, and with markers that a purge must erase.
@@ -263,9 +264,26 @@ func TestPurgeRemovesLeftovers(t *testing.T) {
 		pt.must(pt.fs.MkdirAll("d/"+dir, 0o700))
 		pt.must(fsutil.WriteFile(pt.fs, "d/"+dir+"/file", []byte(pt.marker())))
 	}
+	pt.must(wal.MarkRedundant(pt.fs, "d/log-damaged-auto-1"))
 	erasetest.Require(t, pt.fs, "d", pt.gone...)
 	pt.purge()
 	pt.verify()
+}
+
+func TestPurgeKeepsUnsettledLogCut(t *testing.T) {
+	t.Parallel()
+	mem := corruptStore(t, false, 1)
+	p, err := PlanLogRepair("d", testOptions(mem))
+	noError(t, err)
+	kept, err := p.ApplyUnattended()
+	noError(t, errors.Join(err, p.Close()))
+	o := testOptions(mem)
+	o.Follow = true
+	_, err = openTest(t, "d", o).Purge(t.Context(), nil)
+	noError(t, err)
+	if got, err := UnreplacedLogCuts("d", mem); err != nil || !slices.Equal(got, []string{kept}) {
+		t.Errorf("got %v and %v, want %s", got, err, kept)
+	}
 }
 
 // After a restart, the log ends with a term record, which recovery does not apply to Pebble.

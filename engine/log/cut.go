@@ -12,6 +12,9 @@ import (
 // format of the state file, with Cut.From as "cut" and Cut.End as "synced".
 const cutName = "cut"
 
+// redundantName is an empty file among those, if none of them is the only copy of a record.
+const redundantName = "redundant"
+
 // Cut is the part of a log that a Repair has removed. Another node may yet supply its records, so
 // it stays on disk until the log's owner knows whether they are lost. For the server.
 type Cut struct {
@@ -49,6 +52,26 @@ func (c *Cut) Salvage(from uint64, fn func(*Record)) error {
 		return err
 	}
 	return r.salvage(from, fn)
+}
+
+// Compare reports whether l has all records of the cut again. Otherwise, if l has entered another
+// history, lost is set, and fork is the offset at which it did.
+func (c *Cut) Compare(l *Log) (regained, lost bool, fork uint64) {
+	end := l.End() // before the terms, which must cover it
+	fork = CommonPoint(c.Terms, c.End, l.Terms(), end)
+	return fork >= c.End, fork < min(c.End, end), fork
+}
+
+// MarkRedundant durably records that the log has every record that a Repair has preserved in dir.
+// For the server.
+func MarkRedundant(fs vfs.FS, dir string) error {
+	return fsutil.ReplaceFile(fs, fs.PathJoin(dir, redundantName), nil)
+}
+
+// IsRedundant reports whether MarkRedundant was called for dir. For the server.
+func IsRedundant(fs vfs.FS, dir string) bool {
+	_, err := fs.Stat(fs.PathJoin(dir, redundantName))
+	return err == nil
 }
 
 // Forget durably removes the description, but not the segments.

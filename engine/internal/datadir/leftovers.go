@@ -3,7 +3,6 @@ package datadir
 import (
 	"errors"
 	iofs "io/fs"
-	"slices"
 	"strings"
 )
 
@@ -23,16 +22,11 @@ func (d Dir) Staged() (paths []string) {
 	return paths
 }
 
-// Leftovers returns the paths of the copies of data that the store never reads: the segments that
-// automatic log repairs have cut off, the files of a replaced store, and temporary files.
+// Leftovers returns the paths of the copies of data that the store never reads: the files of a
+// replaced store, which need not exist, and temporary files.
 func (d Dir) Leftovers() ([]string, error) {
-	names, err := d.FS.List(d.Path)
-	names = slices.DeleteFunc(names, func(name string) bool { return name != OldStoreDir && !strings.HasPrefix(name, cutLogPrefix) })
-	paths, spillErr := d.entries(SpillDir)
-	for _, name := range names {
-		paths = append(paths, d.Join(name))
-	}
-	return paths, errors.Join(err, spillErr)
+	paths, err := d.entries(SpillDir)
+	return append(paths, d.Join(OldStoreDir)), err
 }
 
 // RepairedLogs returns the paths of the directories in which manual log repairs have preserved the

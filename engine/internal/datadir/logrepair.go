@@ -66,6 +66,15 @@ func (d Dir) cutLogs() (numbers []int, err error) {
 	return numbers, err
 }
 
+// CutLogDirs returns the paths of those directories, oldest first.
+func (d Dir) CutLogDirs() (paths []string, err error) {
+	numbers, err := d.cutLogs()
+	for _, n := range numbers {
+		paths = append(paths, d.cutLogDir(n))
+	}
+	return paths, err
+}
+
 // NextCutLogDir returns an unused path for the segments that an automatic repair cuts off.
 func (d Dir) NextCutLogDir() (string, error) {
 	numbers, err := d.cutLogs()

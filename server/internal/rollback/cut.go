@@ -3,7 +3,9 @@ package rollback
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
 	"math"
 	"slices"
 	"time"
@@ -15,7 +17,8 @@ import (
 // A log repair removes records before the node can ask whether another one has them. The way in
 // which the log continues shows that: either it regains the cut, or it enters another term first.
 // The rest of the cut is then a rollback. Its keys are counted, but cannot be saved, because their
-// values depend on the corrupt record.
+// values depend on the corrupt record. Unless the log regains an automatic cut, its directory
+// therefore counts as a data file.
 
 // cutInterval is the time between checks of the log while a cut is undecided.
 const cutInterval = 200 * time.Millisecond
@@ -32,14 +35,32 @@ func (m *Manager) loadCuts() {
 // settleCuts forgets the cuts that have been regained or durably reported. The caller holds mu.
 func (m *Manager) settleCuts(ctx context.Context) {
 	m.cuts = slices.DeleteFunc(m.cuts, func(c *wal.Cut) bool {
-		end := m.store.Log().End() // before the terms, which must cover it
-		fork := wal.CommonPoint(c.Terms, c.End, m.store.Log().Terms(), end)
-		if fork < c.End && (fork == end || !m.reportCut(ctx, c, max(fork, c.From))) {
+		regained, lost, fork := c.Compare(m.store.Log())
+		if regained {
+			if wal.MarkRedundant(m.o.FS, c.Dir) != nil {
+				_, err := m.o.FS.Stat(c.Dir)
+				return errors.Is(err, fs.ErrNotExist) // a purge has deleted it
+			}
+		} else if !lost || !m.reportCut(ctx, c, max(fork, c.From)) {
 			return false
 		}
 		_ = c.Forget() // or else after the next start
 		return true
 	})
+}
+
+// cutBytes returns the size of the automatic cuts that the log has not regained.
+func (m *Manager) cutBytes() (size int64) {
+	dirs, _ := engine.UnreplacedLogCuts(m.o.Dir, m.o.FS) // DataFiles reports errors
+	for _, dir := range dirs {
+		names, _ := m.o.FS.List(dir)
+		for _, name := range names {
+			if info, err := m.o.FS.Stat(m.o.FS.PathJoin(dir, name)); err == nil {
+				size += info.Size()
+			}
+		}
+	}
+	return size
 }
 
 // reportCut reports the loss of a cut from an offset on. It returns false if it must be retried.

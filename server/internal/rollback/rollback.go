@@ -274,7 +274,7 @@ func (m *Manager) remove(r *report, reason string, suffixes []string) (ok bool) 
 }
 
 func (m *Manager) publish() {
-	s := &Status{}
+	s := &Status{Bytes: m.cutBytes()}
 	for _, r := range m.reports {
 		if s.Bytes += r.bytes; r.Pending {
 			continue

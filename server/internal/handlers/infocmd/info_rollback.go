@@ -25,7 +25,7 @@ var rollbackFields = []EngineField{
 		rollbacks(func(s *rollback.Status) int { return len(s.StoreWide) })},
 	{"rollback_incomplete", "cairn_rollback_incomplete", 0, "rollbacks that may have discarded more keys than were counted", "0", "above 0: the server log has the reason",
 		rollbacks(func(s *rollback.Status) int { return s.Incomplete })},
-	{"rollback_bytes", "cairn_rollback_bytes", 0, "size of the saved keys", "up to `rollback-max-size`", "",
+	{"rollback_bytes", "cairn_rollback_bytes", 0, "size of the saved keys and of cut log segments with lost writes", "0", "",
 		rollbacks(func(s *rollback.Status) int64 { return s.Bytes })},
 	{"rollback_dir", "", 0, "the directory of the rollback files", "empty", "",
 		rollbacks(func(s *rollback.Status) string { return s.Dir })},

@@ -2,8 +2,12 @@ package sim
 
 import (
 	"fmt"
+	"path"
+	"slices"
 	"testing"
 	"time"
+
+	"github.com/cairndb/cairn/tools/poll"
 )
 
 // The former primary has a flushed write, and two more, of which the first is corrupt.
@@ -50,7 +54,31 @@ func TestLogRepairLosesNothingSilently(t *testing.T) {
 					}
 					old.PowerOff()
 				}
+				old.Start()
+				awaitHealthy(t, nodes, 1)
+				purgeLogCut(t, nodes[1], old, replicated < 3)
 			})
 		})
+	}
+}
+
+// purgeLogCut checks that a purge deletes a replica's cut only if it has no lost write, or on request.
+func purgeLogCut(t *testing.T, primary, replica *Node, hasLostWrite bool) {
+	t.Helper()
+	dir, id := path.Join(DataDir, "log-damaged-auto-1"), do(t, primary, "CAIRN.PURGE", "START")
+	var listed bool
+	poll.Until(t, "the replica has purged", func() bool {
+		v, _ := replica.Do("CAIRN.PURGE", "STATUS")
+		listed = slices.Contains(v.Field("rollback-files").Strings(), dir)
+		return fmt.Sprint(v.Field("completed-id").Int()) == id
+	})
+	_, err := replica.Disk.Stat(dir)
+	size := info(t, replica, "engine", "rollback_bytes")
+	if (err == nil) != hasLostWrite || listed != hasLostWrite || (size != "0") != hasLostWrite {
+		t.Fatalf("got %v for the cut; listed: %v; rollback_bytes: %s", err, listed, size)
+	}
+	do(t, replica, "CAIRN.PURGE", "ROLLBACKS")
+	if _, err := replica.Disk.Stat(dir); err == nil {
+		t.Error("the cut has outlived the rollback files")
 	}
 }
