@@ -170,14 +170,14 @@ func (c *comparison) prepare() error {
 		if err := s.dialAll(); err != nil {
 			return err
 		}
-		for _, args := range [][]string{{"FLUSHALL"}, {"FUNCTION", "FLUSH"}, {"SCRIPT", "FLUSH"}} {
+		for _, args := range [][]string{{"FLUSHALL"}, {"SCRIPT", "FLUSH"}} {
 			if _, err := s.conns[0].Must(args...); err != nil {
 				return err
 			}
 		}
 		// hz determines how often Redis checks for timeouts.
 		settings := slices.Concat([]string{"CONFIG", "SET", "hz", "100"}, workload.StartSizes)
-		for _, args := range [][]string{{"CONFIG", "RESETSTAT"}, settings, c.packing()} {
+		for _, args := range [][]string{{"FUNCTION", "FLUSH"}, {"CONFIG", "RESETSTAT"}, settings, c.packing()} {
 			if err := s.administer(args...); err != nil {
 				return err
 			}

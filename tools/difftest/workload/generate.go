@@ -179,11 +179,15 @@ func (g *Generator) command() []string {
 		args[i], args[j] = args[j], args[i]
 	}
 	if unsafeCommand(args) || hitsBug(g.oracle, args) || g.direct() && (isNodeLocal(args) || g.escapesSlotCheck(args)) ||
-		g.proxy && g.needsStandalone(args) || leavesKeyPool(original, args) || g.namespace && revealsPrefix(args) ||
+		g.proxy && g.needsStandalone(args) || leavesKeyPool(original, args) || g.namespace && (revealsPrefix(args) || removesLibrary(args)) ||
 		g.noMutation && differences.Is(args, "config") || differences.Is(args, "config", "set") && (g.restarts && setsSize(args) || strings.Contains(strings.Join(args, ""), "\x00")) {
 		return []string{"PING"}
 	}
 	return args
+}
+
+func removesLibrary(args []string) bool {
+	return differences.Is(args, "function", "delete") || differences.Is(args, "function", "flush")
 }
 
 // StartSizes holds the startup values of the directives that size Redis's stream nodes. A case must

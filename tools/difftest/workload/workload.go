@@ -27,7 +27,8 @@ type Options struct {
 	// Proxy generates steps for "cairn proxy". Despite Tags, they include blocking scenarios and
 	// commands for the entire keyspace, and the commands of [IsSplit] span slots.
 	Proxy bool
-	// Namespace omits the few commands whose replies depend on the prefix of a proxy's namespace.
+	// Namespace omits the few commands whose replies depend on the prefix of a proxy's namespace,
+	// and those that remove function libraries, which it rejects.
 	Namespace bool
 	// SplitTransactions adds transactions that span the slots of Tags.
 	SplitTransactions bool

@@ -118,3 +118,42 @@ func TestNamespaceHidesOtherKeyNames(t *testing.T) {
 		EVAL return~~redis.pcall('commandlog','get','1','slow') 0 => -NOPERM ...
 		RESET => RESET; PUBSUB CHANNELS *{r}* => [__keyspace@0__:{r}secret]; PUBLISH __keyspace@0__:secret del => 1`)
 }
+
+func TestNamespaceOnlyAddsFunctions(t *testing.T) {
+	testnode.Parallel(t)
+	node := testnode.StartCairn(t)
+	p := fixture{nodes: []*testnode.Node{node}}.startNamespaces(t)
+	library := func(name, result string) string {
+		return "#!lua name=" + name + "\nredis.register_function('" + name + "', function() return " + result + " end)"
+	}
+	do := func(args ...string) string {
+		t.Helper()
+		v, err := node.Do(args...)
+		if err != nil || v.Err() != nil {
+			t.Fatal(v, err)
+		}
+		return v.Text
+	}
+	do("FUNCTION", "LOAD", library("other", "2"))
+	changed := do("FUNCTION", "DUMP")
+	do("FUNCTION", "LOAD", "REPLACE", library("other", "1"))
+
+	c := connect(t, p.addr)
+	c.play("AUTH jobs x => OK; FUNCTION DELETE other => -NOPERM ...; FUNCTION FLUSH => -NOPERM ...")
+	for _, step := range []struct {
+		args []string
+		want string
+	}{
+		{[]string{"LOAD", "REPLACE", library("other", "2")}, "-NOPERM ..."},
+		{[]string{"RESTORE", changed, "REPLACE"}, "-NOPERM ..."},
+		{[]string{"RESTORE", changed, "FLUSH"}, "-NOPERM ..."},
+		{[]string{"LOAD", library("own", "3")}, "own"},
+		{[]string{"LOAD", "REPLACE", library("own", "3")}, "own"},
+	} {
+		c.Send(append([]string{"FUNCTION"}, step.args...)...)
+		c.Flush()
+		c.expect(step.want)
+	}
+	c.play("MULTI => OK; FUNCTION FLUSH => QUEUED; EXEC => [-NOPERM ...]; FCALL other 0 => 1; FCALL own 0 => 3")
+	connect(t, p.addr).play("FUNCTION DELETE own => OK")
+}

@@ -1,6 +1,7 @@
 package scriptcmd
 
 import (
+	"bytes"
 	"slices"
 
 	"github.com/cairndb/cairn/engine/rdb"
@@ -92,6 +93,9 @@ func encodeLibraries(set *script.Set) (text []byte) {
 // storeFunctions replaces the node's functions with set, or replies with an error. text is the
 // encoding of set.
 func storeFunctions(c *command.Ctx, set *script.Set, text []byte) bool {
+	if _, confined := c.Namespace(); confined && !onlyAdds(c, set) {
+		return false
+	}
 	if err := c.Node.AdmitFunctions(set.Bytes()); err != nil {
 		c.Out.Error(err.Error())
 		return false
@@ -101,6 +105,27 @@ func storeFunctions(c *command.Ctx, set *script.Set, text []byte) bool {
 		return false
 	}
 	c.Node.CacheFunctions(set)
+	return true
+}
+
+// onlyAdds replies with an error unless set has all of the node's libraries. A library has no
+// owner, and runs with its caller's permissions, so a namespace could otherwise reach other keys.
+func onlyAdds(c *command.Ctx, set *script.Set) bool {
+	old, ok := functions(c)
+	if !ok {
+		return false
+	}
+	codes := make(map[string][]byte, len(set.Libraries))
+	for _, l := range set.Libraries {
+		codes[l.Name] = l.Code
+	}
+	for _, l := range old.Libraries {
+		if !bytes.Equal(codes[l.Name], l.Code) {
+			c.Out.Error("NOPERM A user with a namespace can't change or delete the library '" + l.Name +
+				"', because all users share it; use a user without a namespace")
+			return false
+		}
+	}
 	return true
 }
 
