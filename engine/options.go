@@ -125,9 +125,9 @@ type Options struct {
 	// A transaction that is short of memory calls it between commands. For the server.
 	Spread func(t *Txn, k Key, r Record) error
 	// Scrubber, if set, returns the function that removes the remains of deleted data from a live
-	// value, or nil if the value of r cannot have any. Reclaim calls it for every key. Set it to
-	// types.Scrubber.
-	Scrubber func(r Record) Scrubber
+	// value, or nil if the value of r cannot have any. Reclaim calls it for every key. unlink is
+	// the inverse of ReclaimOptions.KeepLinks. Set it to types.Scrubber.
+	Scrubber func(r Record, unlink bool) Scrubber
 	// Verify validates the encoding of values, which this package does not interpret. Check calls
 	// it for each record. It returns an error if the record is invalid. For a spread value (one
 	// that is stored in sub-keys) it also returns a Verifier for the sub-keys, or nil. The Verifier

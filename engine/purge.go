@@ -77,7 +77,7 @@ func (p *purger) awaitCalls() {
 func (s *Store) Purge(ctx context.Context, progress func(PurgeProgress)) (_ PurgeResult, err error) {
 	began, offset := s.o.Now(), s.log.End()
 	if !s.Following() {
-		if offset, err = s.Reclaim(ctx, progress); err != nil {
+		if offset, err = s.Reclaim(ctx, ReclaimOptions{}, progress); err != nil {
 			return PurgeResult{}, err
 		}
 	}
@@ -133,6 +133,7 @@ type purge struct {
 	// ctx is also canceled, with the cause, once the store cannot complete the purge.
 	ctx      context.Context
 	step     PurgeStep
+	reclaim  ReclaimOptions
 	progress func(PurgeProgress)
 	reported PurgeProgress
 }

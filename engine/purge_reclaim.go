@@ -10,14 +10,29 @@ import (
 	"github.com/cairndb/cairn/engine/keys"
 )
 
+// ReclaimOptions control the removal of links: the names by which values refer to other keys, as a
+// time series does in its compaction rules. A link to a missing key retains a deleted name, but
+// also lets that key be restored or migrated after the other.
+type ReclaimOptions struct {
+	// KeepLinks keeps the links to missing keys.
+	KeepLinks bool
+	// Migrating, if set, reports whether a slot's keys are divided between this store and another.
+	// Reclaim removes no link there until that has ended. The slot is locked during the call.
+	Migrating func(slot uint16) bool
+}
+
+func (o *ReclaimOptions) delays(slot uint16) bool {
+	return !o.KeepLinks && o.Migrating != nil && o.Migrating(slot)
+}
+
 // Reclaim deletes, through the log, what is logically gone but still stored: expired keys and
 // fields, flushed databases, dead sub-keys, and the remains that Options.Scrubber finds in live
 // values; see docs/internals/erasure.md for what those may retain. It returns the log offset after
 // the deletions, for PurgeTo. A follower gets ErrReplica. It waits for running slot imports, and
 // while expiry is paused or suspended.
-func (s *Store) Reclaim(ctx context.Context, progress func(PurgeProgress)) (Offset, error) {
+func (s *Store) Reclaim(ctx context.Context, o ReclaimOptions, progress func(PurgeProgress)) (Offset, error) {
 	err := s.runPurge(ctx, progress, func(p *purge) error {
-		p.step = PurgeReclaim
+		p.step, p.reclaim = PurgeReclaim, o
 		p.report(0, 0, "")
 		// Each of the others may leave dead ids.
 		for _, step := range []func() error{p.awaitImports, p.expire, p.awaitFlushedDBs, p.scrub, p.awaitDeadIDs} {

@@ -6,9 +6,9 @@ import (
 	"github.com/cairndb/cairn/engine/keys"
 )
 
-// Scrubber removes the remains of deleted data from the live value at k, whose record is r. Clients
-// must not notice a difference. To limit how long the slot is locked, it may return a position; it
-// is then called again in a new transaction. from is nil at first, and next is nil at the end.
+// Scrubber removes the remains of deleted data from the live value at k, whose record is r. It must
+// not change the value's content. To limit how long the slot is locked, it may return a position;
+// it is then called again in a new transaction. from is nil at first, and next is nil at the end.
 type Scrubber func(t *Txn, k Key, r Record, from []byte) (next []byte, err error)
 
 // keysPerScrubScan is the number of keys that a purge examines between two pauses.
@@ -27,7 +27,7 @@ func (p *purge) scrub() error {
 			var found []Key
 			var err error
 			cursor, err = s.Scan(nil, uint8(db), cursor, keysPerScrubScan, -1, func(name []byte, r Record) {
-				if s.o.Scrubber(r) != nil {
+				if s.o.Scrubber(r, !p.reclaim.KeepLinks) != nil {
 					found = append(found, Key{Slot: keys.Slot(name), DB: uint8(db), Name: bytes.Clone(name)})
 				}
 			})
@@ -55,7 +55,7 @@ func (p *purge) scrubKey(e *expirer, k Key, pace func() error) error {
 		t := e.t
 		t.Lock([]uint16{k.Slot}, true)
 		defer t.Discard()
-		if p.s.slots[k.Slot].importing != nil || e.stopped(t.Now()) {
+		if p.s.slots[k.Slot].importing != nil || e.stopped(t.Now()) || p.reclaim.delays(k.Slot) {
 			return false, nil
 		}
 		r, found, err := t.Get(k)
@@ -64,7 +64,7 @@ func (p *purge) scrubKey(e *expirer, k Key, pace func() error) error {
 		}
 		var scrubber Scrubber
 		if found {
-			scrubber = p.s.o.Scrubber(r)
+			scrubber = p.s.o.Scrubber(r, !p.reclaim.KeepLinks)
 		}
 		if scrubber == nil { // the key has changed since the scan
 			from = nil
@@ -76,7 +76,7 @@ func (p *purge) scrubKey(e *expirer, k Key, pace func() error) error {
 		return true, t.Commit()
 	}
 	for {
-		if err := p.await("writes to resume", step); err != nil {
+		if err := p.await("a write pause, a load or a slot migration to end", step); err != nil {
 			return err
 		}
 		if err := pace(); err != nil || from == nil {

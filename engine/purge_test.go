@@ -318,7 +318,7 @@ func TestPurgeResumesUnderWrites(t *testing.T) {
 			remove := pt.fill(300)
 			pt.compact()
 			remove()
-			offset, err := pt.s.Reclaim(t.Context(), nil)
+			offset, err := pt.s.Reclaim(t.Context(), ReclaimOptions{}, nil)
 			pt.must(err)
 			var began Offset
 			for reports := 1; ; reports++ {

@@ -43,7 +43,7 @@ type Descriptor struct {
 	Spread func(t *engine.Txn, k engine.Key, rec engine.Record) error
 	// Scrubber, if set, implements engine.Options.Scrubber. A type needs it if deleted data can
 	// stay inside a live value.
-	Scrubber func(rec engine.Record) engine.Scrubber
+	Scrubber func(rec engine.Record, unlink bool) engine.Scrubber
 	// AfterCopy, if set, is called when Copy has written an exact copy at k. It removes state that
 	// must not be duplicated, such as references to other keys. Digest must omit such state. Rename
 	// does not call AfterCopy.

@@ -8,9 +8,9 @@ import (
 )
 
 // Scrubber implements engine.Options.Scrubber for all data types.
-func Scrubber(rec engine.Record) engine.Scrubber {
+func Scrubber(rec engine.Record, unlink bool) engine.Scrubber {
 	if d := registry.byCode[rec.Type]; d != nil && d.Scrubber != nil {
-		return d.Scrubber(rec)
+		return d.Scrubber(rec, unlink)
 	}
 	return nil
 }
@@ -18,7 +18,7 @@ func Scrubber(rec engine.Record) engine.Scrubber {
 // markersPerScrub limits the markers that one transaction checks. Each costs a point read.
 const markersPerScrub = 64
 
-func zsetScrubber(rec engine.Record) engine.Scrubber {
+func zsetScrubber(rec engine.Record, _ bool) engine.Scrubber {
 	if rec.Encoding != keys.EncodingSpread || len(rec.Value) == 0 || rec.Value[0]&zsetOrdered == 0 {
 		return nil
 	}

@@ -63,6 +63,11 @@ func (h purgeHost) SlotsInTransit() (slots []uint16) {
 	return slots
 }
 
+func (h purgeHost) Migrating(slot uint16) bool {
+	view := h.n.View()
+	return view.Migrating(slot) != nil || view.Importing(slot)
+}
+
 func (h purgeHost) Announce(id purge.ID) {
 	// A message follows only the records that have left the log's buffer.
 	if store := h.n.CurrentStore(); !store.Following() && h.n.Replication.HasSubscribers() {

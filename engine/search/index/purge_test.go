@@ -6,12 +6,15 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"math/rand/v2"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/engine/erasetest"
+	"github.com/cairndb/cairn/engine/search/schema"
+	"github.com/cairndb/cairn/engine/search/vector"
 )
 
 func lowerMarker() string { return strings.ToLower(erasetest.Marker()) }
@@ -120,4 +123,37 @@ func TestIndexesReleaseTheLogForAPurge(t *testing.T) {
 	_, err := n.s.Purge(n.ctx, nil)
 	n.must(err)
 	erasetest.Forbid(t, n.mem, dataDir, marker)
+}
+
+// A partition of duplicates has their vector as its centroid.
+func TestPurgeErasesCentroids(t *testing.T) {
+	t.Parallel()
+	const dim = 32
+	n, rng := newNode(t, Options{}), rand.New(rand.NewPCG(1, 2))
+	n.define(0, "a", "PREFIX 1 a: SCHEMA v VECTOR HNSW 6 TYPE FLOAT32 DIM 32 DISTANCE_METRIC COSINE")
+	var names []string
+	var v []float32
+	var blob []byte
+	for i := range 2000 {
+		name := fmt.Sprint("a:", i)
+		if i <= 1400 {
+			v, blob = nil, nil
+			for j := range dim {
+				v = append(v, float32(rng.NormFloat64()))
+				blob = binary.LittleEndian.AppendUint32(blob, math.Float32bits(v[j]))
+			}
+		}
+		if i >= 1400 {
+			names = append(names, name)
+		}
+		n.update(func(t *engine.Txn) error { return setHash(t, n.key(0, name), "v", string(blob)) })
+	}
+	n.persist()
+	quantized := vector.NewQuantizer(dim, new(schema.Field).ANN().Seed).AppendCopy(nil, v)
+	marker := string(quantized[len(quantized)-vector.Padded(dim):])
+	erasetest.Require(t, n.mem, searchDir, marker)
+	n.remove(names...)
+	n.must(n.m.Purge(n.ctx))
+	erasetest.Forbid(t, n.mem, searchDir, marker, string(blob))
+	n.verify()
 }

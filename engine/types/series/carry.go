@@ -8,7 +8,7 @@ import (
 
 // Redis keeps a running aggregate for each rule, so the samples of a loaded series may not account
 // for its open bucket: some have expired, or predate the rule. Such a rule carries the aggregate
-// until the bucket closes.
+// until the bucket closes. A purge also replaces expired samples with a carry; see scrub.go.
 //
 // A carry is stored as a second rule that follows its own, with the destination
 //
@@ -84,11 +84,15 @@ func (s *Series) PortableLinks() ([]byte, error) {
 	return l.encode(), nil
 }
 
-// recomputeCarry follows a change to a rule's open bucket. A sample cannot be taken out of an
-// aggregate, so the bucket starts again from the unexpired samples, as in Redis.
-func (s *Series) recomputeCarry(r *Rule) error {
+// recomputeCarry follows a change to a rule's open bucket, at and after a time. A sample cannot be
+// taken out of an aggregate, so if the carry covers that time, the bucket starts again from the
+// unexpired samples, as in Redis.
+func (s *Series) recomputeCarry(r *Rule, from int64) error {
 	newest := s.Last().Time
 	carried := newest >= 0 && r.carries(newest)
+	if carried && from > r.carry.through {
+		return nil
+	}
 	if r.carry = nil; !carried || max(r.Start(newest), 0) >= s.cutoff() {
 		return nil
 	}

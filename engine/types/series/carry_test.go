@@ -73,6 +73,13 @@ func TestOpenBucketSurvivesWithoutItsSamples(t *testing.T) {
 	}
 	moves := map[string]func(*Series) *Series{
 		"restored": func(s *Series) *Series { return reserialize(t, s) },
+		"purged": func(s *Series) *Series {
+			must(t, s.Save())
+			must(t, scrub(s.txn, s.key, true))
+			s, err := Open(s.txn, s.key, sameSlot)
+			must(t, err)
+			return s
+		},
 		"trimmed": func(s *Series) *Series {
 			links, err := s.PortableLinks()
 			must(t, err)

@@ -119,7 +119,7 @@ func (s *Series) recompute(from, to, newest int64) error {
 			// As in Redis, a change makes the open bucket include samples that predate the rule.
 			open, _ = r.Span(max(s.Last().Time, 0))
 			r.since = min(r.since, open)
-			if err := s.recomputeCarry(r); err != nil {
+			if err := s.recomputeCarry(r, from); err != nil {
 				return err
 			}
 		}

@@ -14,7 +14,8 @@ import (
 // A rule is in effect only while both ends agree: the source has a rule that names the destination,
 // and the destination names the source. Deleting, expiring, evicting or overwriting either end
 // therefore ends the rule without any write to the other. The other end keeps its link until its
-// rules next change, so that the two ends can be loaded or migrated in any order.
+// rules next change or a purge removes it, so that the two ends can be loaded or migrated in any
+// order.
 
 // maxLinkBytes limits the stored size of the links, which every append rewrites.
 const maxLinkBytes = 64 << 10

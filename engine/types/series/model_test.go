@@ -253,7 +253,7 @@ func TestModel(t *testing.T) {
 					m.checkRules(s)
 				}
 				if step >= 75 { // a purge must not change any later result
-					_, err = scrub(txn, k, engine.Record{}, nil)
+					err = scrub(txn, k, true)
 				}
 				return err
 			}, k))

@@ -30,8 +30,10 @@ func must(t testing.TB, err error) {
 }
 
 // newStore returns a store that is checked at the end of the test.
-func newStore(t testing.TB) *engine.Store {
-	s, err := engine.Open("data", engine.Options{FS: vfs.NewMem(), CacheBytes: 4 << 20, MemTableBytes: 4 << 20, FreeSpaceReserve: 1, Verify: types.Verify, Scrubber: types.Scrubber})
+func newStore(t testing.TB) *engine.Store { return newStoreOn(t, vfs.NewMem()) }
+
+func newStoreOn(t testing.TB, fs vfs.FS) *engine.Store {
+	s, err := engine.Open("data", engine.Options{FS: fs, CacheBytes: 4 << 20, MemTableBytes: 4 << 20, FreeSpaceReserve: 1, Verify: types.Verify, Scrubber: types.Scrubber})
 	must(t, err)
 	t.Cleanup(func() {
 		report, err := s.Check(context.Background())

@@ -198,7 +198,7 @@ func (s *Set) startIndex() error {
 }
 
 // build starts the index of a set that has become large, and extends an incomplete one by buildStep
-// elements.
+// elements. Every removal calls it, so the cursor never keeps a removed name.
 func (s *Set) build() error {
 	if s.root == 0 && s.header.Count > maxCopyElements {
 		if err := s.startIndex(); err != nil {

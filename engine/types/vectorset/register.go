@@ -7,7 +7,7 @@ import (
 
 func init() {
 	types.Register(types.Descriptor{
-		Code: Code, Name: "vectorset", Verify: verify, Digest: digest,
+		Code: Code, Name: "vectorset", Verify: verify, Digest: digest, Scrubber: scrubber,
 		RDB: types.RDBCodec{
 			Module: "vectorset", Version: ownVersion, CairnOnly: true,
 			Encode: encode, Decode: decode, Chunks: chunks, LoadChunk: loadChunk,

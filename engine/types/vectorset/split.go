@@ -76,7 +76,7 @@ func (s *Set) split(n *node) error {
 	}
 	sibling := s.newNode(n.level)
 	n.centroid, sibling.centroid = halves[0].centroid(), halves[1].centroid()
-	err = cmp.Or(s.clearPages(n), s.appendEntries(n, halves[0].names, halves[0].points), s.adopt(sibling, halves[1]))
+	err = cmp.Or(s.replaceEntries(n, halves[0]), s.adopt(sibling, halves[1]))
 	if err != nil {
 		return err
 	}
@@ -85,17 +85,27 @@ func (s *Set) split(n *node) error {
 		s.root, root.centroid = root.id, all.centroid()
 		return s.adopt(root, members{[][]byte{encodeID(n.id), encodeID(sibling.id)}, []vector.Copy{n.centroid, sibling.centroid}})
 	}
-	parent, err := s.readNode(n.parent)
-	if err == nil {
+	parent, err := s.recodeInParent(n)
+	if err != nil {
+		return err
+	}
+	return s.attach(parent, encodeID(sibling.id), sibling.centroid)
+}
+
+// replaceEntries writes a node whose centroid has changed, with some of its members.
+func (s *Set) replaceEntries(n *node, m members) error {
+	return cmp.Or(s.clearPages(n), s.appendEntries(n, m.names, m.points))
+}
+
+// recodeInParent updates the entry for a node whose centroid has changed.
+func (s *Set) recodeInParent(n *node) (parent *node, err error) {
+	if parent, err = s.readNode(n.parent); err == nil {
 		err = s.removeEntry(parent, encodeID(n.id))
 	}
 	if err == nil {
 		err = s.appendEntries(parent, [][]byte{encodeID(n.id)}, []vector.Copy{n.centroid})
 	}
-	if err != nil {
-		return err
-	}
-	return s.attach(parent, encodeID(sibling.id), sibling.centroid)
+	return parent, err
 }
 
 // adopt adds entries to a node that has capacity for them, and records that they belong to it.

@@ -144,7 +144,9 @@ func (p *pass) reclaim(ctx context.Context) error {
 		current := p.o.Host.SlotsInTransit()
 		slots = slices.DeleteFunc(slots, func(slot uint16) bool { return !slices.Contains(current, slot) })
 	}
-	if _, err := p.store.Reclaim(ctx, p.report); err != nil {
+	// An automatic purge could end the compaction rules of series that a client is copying.
+	o := engine.ReclaimOptions{KeepLinks: p.goal.ID == 0, Migrating: p.o.Host.Migrating}
+	if _, err := p.store.Reclaim(ctx, o, p.report); err != nil {
 		return err
 	}
 	p.noteReclaimed(p.store, p.goal.ID)

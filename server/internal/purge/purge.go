@@ -47,7 +47,7 @@ type Store interface {
 	Following() bool
 	End() engine.Offset
 	TermBefore(offset engine.Offset) string
-	Reclaim(ctx context.Context, progress func(engine.PurgeProgress)) (engine.Offset, error)
+	Reclaim(ctx context.Context, o engine.ReclaimOptions, progress func(engine.PurgeProgress)) (engine.Offset, error)
 	PurgeTo(ctx context.Context, offset engine.Offset, progress func(engine.PurgeProgress)) (engine.PurgeResult, error)
 }
 
@@ -57,6 +57,8 @@ type Host interface {
 	Store() Store
 	// SlotsInTransit returns the slots whose data this primary stores without owning them.
 	SlotsInTransit() []uint16
+	// Migrating reports whether a slot is marked for a key-by-key migration, in either direction.
+	Migrating(slot uint16) bool
 	// Announce passes id to Purger.Announced on the streaming replicas, after the log so far.
 	Announce(id ID)
 	// Peers returns the addresses of a standalone node's connected primary and replicas.

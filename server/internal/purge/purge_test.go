@@ -39,6 +39,7 @@ type fakeNode struct {
 	backupErr error
 	purges    []time.Time // when each completed call of PurgeTo began
 	announced ID
+	keptLinks bool
 	// The calls of Reclaim and PurgeIndexes.
 	reclaims, indexPurges int
 }
@@ -75,6 +76,7 @@ func (n *fakeNode) Store() Store                    { return n }
 func (n *fakeNode) Following() bool                 { return read(n, &n.replica) }
 func (n *fakeNode) End() engine.Offset              { return read(n, &n.end) }
 func (n *fakeNode) SlotsInTransit() []uint16        { return slices.Clone(read(n, &n.inTransit)) }
+func (n *fakeNode) Migrating(uint16) bool           { return false }
 func (n *fakeNode) Peers() []string                 { return read(n, &n.peers) }
 func (n *fakeNode) Announce(id ID)                  { n.with(func() { n.announced = id }) }
 func (n *fakeNode) ClearMemory()                    {}
@@ -87,8 +89,8 @@ func (n *fakeNode) PurgeIndexes(context.Context) error {
 
 func (n *fakeNode) RenewBackup(context.Context, engine.Offset) error { return read(n, &n.backupErr) }
 
-func (n *fakeNode) Reclaim(context.Context, func(engine.PurgeProgress)) (engine.Offset, error) {
-	n.with(func() { n.reclaims++ })
+func (n *fakeNode) Reclaim(_ context.Context, o engine.ReclaimOptions, _ func(engine.PurgeProgress)) (engine.Offset, error) {
+	n.with(func() { n.reclaims, n.keptLinks = n.reclaims+1, o.KeepLinks })
 	return n.End(), nil
 }
 
@@ -260,6 +262,24 @@ func TestAutomaticPurgeSkipsUnchangedLog(t *testing.T) {
 		time.Sleep(time.Hour + 5*time.Minute)
 		if st := n.Status(); st.Offset != 101 {
 			t.Errorf("got %+v", st)
+		}
+	})
+}
+
+func TestOnlyRequestedPurgeRemovesLinks(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		n := startNode(t, false)
+		n.stop()
+		n.o.Interval = func() time.Duration { return time.Hour }
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		go n.Run(ctx)
+		if time.Sleep(2 * time.Hour); !read(n, &n.keptLinks) {
+			t.Error("an automatic purge has removed links")
+		}
+		n.request()
+		if time.Sleep(time.Second); read(n, &n.keptLinks) {
+			t.Error("a requested purge has kept links")
 		}
 	})
 }

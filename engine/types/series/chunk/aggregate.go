@@ -109,6 +109,35 @@ func (a Aggregator) Of(b *Bucket) float64 {
 	return variance / n
 }
 
+// Needs returns the part of s that the aggregator needs to continue a bucket with later samples.
+func (a Aggregator) Needs(s Summary) Summary {
+	need, n := Summary{Values: s.Values}, float64(s.Values)
+	switch a {
+	case Min:
+		need.Min, need.Max = s.Min, s.Min
+	case Max:
+		need.Min, need.Max = s.Max, s.Max
+	case Range:
+		need.Min, need.Max = s.Min, s.Max
+	case First:
+		need.First.Value = s.First.Value
+	case Last:
+		need.Last.Value = s.Last.Value
+	case Sum:
+		need.Sum = s.Sum
+	case TWA:
+		need = SummaryOfArea(s.Values, s.First.Time, s.Last, s.area)
+	case Count, CountNaN, CountAll:
+	default: // the deviations become relative to the mean instead of the first sample
+		if n > 0 {
+			need.Sum, need.First.Value = s.Sum, s.First.Value+s.deviations/n
+			need.squares = s.squares - s.deviations*s.deviations/n
+		}
+	}
+	need.NaNs = s.NaNs
+	return need
+}
+
 // timeWeighted averages the linear interpolation of the samples. It does not extrapolate: on a side
 // with no neighboring sample, the averaged period ends at the bucket's own outermost sample.
 func (b *Bucket) timeWeighted() float64 {
