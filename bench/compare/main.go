@@ -36,6 +36,7 @@
 //	backup       backups of 5 GB to a directory and to S3, restores, and the cost of log archiving
 //	snapshots    client latency during backup snapshots
 //	scrub        the cost of scrubbing, and recovery from a flipped bit (needs a memory cgroup)
+//	purge        erasing 1 % of 10 GB: time, and client latency (needs a memory cgroup)
 //	import       loading 10 million rows of CSV, against the same data as commands
 //	profile      writes cmd/cairn/default.pgo for profile-guided optimization
 //
@@ -62,6 +63,7 @@ import (
 	"github.com/cairndb/cairn/bench/internal/harness"
 	"github.com/cairndb/cairn/bench/internal/inmemory"
 	"github.com/cairndb/cairn/bench/internal/manyfiles"
+	"github.com/cairndb/cairn/bench/internal/purge"
 	"github.com/cairndb/cairn/bench/internal/report"
 	"github.com/cairndb/cairn/bench/internal/scale"
 	"github.com/cairndb/cairn/bench/internal/scrub"
@@ -93,7 +95,7 @@ func compare(ctx context.Context, args []string, o harness.Options) error {
 	var mode, binary string
 	var limit time.Duration
 	var maxDiskMiB int64
-	flags.StringVar(&mode, "mode", "compare", "compare, collections, size, popping, churn, packing, documents, search, queries, messages, tls, expiry, cold, applications, scale, files, cache, compression, migrate, failover, replica, proxy, serial, fullsync, catchup, backup, snapshots, scrub, import or profile")
+	flags.StringVar(&mode, "mode", "compare", "compare, collections, size, popping, churn, packing, documents, search, queries, messages, tls, expiry, cold, applications, scale, files, cache, compression, migrate, failover, replica, proxy, serial, fullsync, catchup, backup, snapshots, scrub, purge, import or profile")
 	flags.StringVar(&binary, "binary", "", "cairn program to measure (default: a release build of this checkout)")
 	flags.StringVar(&o.Dir, "dir", "", "parent of the temporary data directory (default: the system's temporary directory)")
 	flags.StringVar(&o.ReplicaDir, "replica-dir", "", "parent of the replica's temporary data directory, for example on another disk (default: -dir)")
@@ -106,7 +108,7 @@ func compare(ctx context.Context, args []string, o harness.Options) error {
 	flags.StringVar(&o.Against, "against", "", "server to compare with in the compare, collections, churn, messages, tls, expiry, cache, migrate, replica and snapshots modes: valkey-server or another build of cairn (default redis-server); compare and collections accept a comma-separated list; in documents mode: kvrocks and Redis 8.8, comma-separated; in search mode: Redis 8.8; in queries mode: the postgres program of an installation with pgvector; in scrub mode: kvrocks, pg_checksums and another build of cairn, comma-separated; in the serial, files and proxy modes: other builds of cairn; in cold mode: kvrocks (the default), another build of cairn, or none; in applications mode: the same, or a comma-separated list")
 	flags.StringVar(&o.Tests, "tests", "", "comma-separated redis-benchmark tests (default set,get,incr,mset; set,get for replica); for proxy, also mixed and short (default set,get,mixed,short); for messages, some of 1,50,1000,cluster,events,idle; for expiry, cairn or the other server; for backup, some of dir,s3,archive,dump; for serial, set or ttl; for import, hash or json; for cold, some of fio,strings,writes,ttl,small-hashes,hashes,zsets,lists,streams; for applications, some of "+strings.Join(applications.TestNames(), ",")+"; for scale, some of "+strings.Join(scale.StepNames(), ",")+"; for cache, some of "+strings.Join(cache.TestNames(), ",")+"; for documents, some of "+strings.Join(documents.TestNames(), ",")+"; for search, some of "+strings.Join(searchbench.TestNames(), ",")+"; for queries, some of "+strings.Join(searchbench.QueryTestNames(), ",")+"; for scrub, some of "+strings.Join(scrub.TestNames(), ",")+"; for compression, values of that directive")
 	flags.StringVar(&o.Pipelines, "pipelines", "1,16", "comma-separated pipeline depths")
-	flags.IntVar(&o.Records, "records", 0, "records to load (default 21 million for cold and scrub, 2.4 million for files, 10 million for documents and import, 1 million for search, whose memory test loads five times as many, 200,000 passages and a fifth as many images for queries, one per package for compression, 5 million for fullsync and backup, 1 million for catchup, popping and packing, 1000 and then 100,000 for churn)")
+	flags.IntVar(&o.Records, "records", 0, "records to load (default 21 million for cold and scrub, 2.4 million for files, 10 million for documents, purge and import, 1 million for search, whose memory test loads five times as many, 200,000 passages and a fifth as many images for queries, one per package for compression, 5 million for fullsync and backup, 1 million for catchup, popping and packing, 1000 and then 100,000 for churn)")
 	flags.IntVar(&o.RecordSize, "record-size", 1024, "record size in random bytes")
 	flags.StringVar(&o.BlockCache, "block-cache", "0", "Cairn's block-cache-size in the modes that load records")
 	flags.Int64Var(&o.MemoryLimit, "memory-limit", 1<<30, "cgroup memory limit in bytes, including the page cache; 0 for no cgroup (256 MiB in applications mode)")
@@ -243,6 +245,8 @@ func run(ctx context.Context, mode, binary string, o harness.Options) (err error
 		return transfer.Snapshots(ctx, o, binary)
 	case "scrub":
 		return scrub.Run(ctx, o, binary)
+	case "purge":
+		return purge.Run(ctx, o, binary, os.Stdout)
 	case "import":
 		return transfer.Import(ctx, o, binary)
 	case "profile":
