@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/cairndb/cairn/replication/backup"
 	"github.com/cairndb/cairn/server/wire"
 )
 
@@ -26,8 +25,9 @@ type shardTraits struct {
 
 // traits returns the traits of a primary's shard, without the replicas whose IDs are in removed.
 func (answer *NodeState) traits(removed []string) (t shardTraits) {
-	state := answer.fields["backup_state"]
-	t.backups, t.settings = state != "" && state != backup.StateOff, answer.settings()
+	// A primary that has just started may not be archiving yet, so its state does not tell.
+	t.backups = answer.fields["backup_state"] != "" && !answer.lacksBackupURL()
+	t.settings = answer.settings()
 	for _, n := range answer.nodes {
 		if n.Primary == answer.Self().ID && !slices.Contains(removed, n.ID) {
 			t.replicas++
