@@ -35,6 +35,10 @@ type liveVerifier struct {
 	sourceWatch keyWatch   // for the writes that scripts exclude from replication
 	unwatched   bool       // the target does not report its changes
 	basis       string     // the result of currentBasis before the last complete compareAll
+	// untracked lists the sources, if they do not report their changes. scripts is the result of
+	// scriptCalls before the last compareAll.
+	untracked []string
+	scripts   string
 }
 
 func newLiveVerifier(s *Session) *liveVerifier {
@@ -104,7 +108,7 @@ func (v *liveVerifier) advance(ctx context.Context, kind passKind) (outcome, err
 	if err != nil {
 		return outcome{}, err
 	}
-	if basis != v.basis || v.outdated.Load() || v.unwatched && kind != livePass {
+	if basis != v.basis || v.outdated.Load() || kind != livePass && v.mayHaveMissedWrites(ctx) {
 		v.basis = ""
 		if err := v.compareAfresh(ctx, targets); err != nil {
 			return outcome{}, err
@@ -132,9 +136,17 @@ func (v *liveVerifier) compareAfresh(ctx context.Context, targets []string) erro
 	v.watch.stop()
 	v.sourceWatch.stop()
 	v.outdated.Store(false)
-	// If the source denies tracking, its stream still names the keys of all replicated writes.
-	if err := v.sourceWatch.start(ctx, v.Source, sources); err != nil && !wire.IsReply(err, "") {
+	switch err := v.sourceWatch.start(ctx, v.Source, sources); {
+	case err == nil:
+		v.untracked = nil
+	case !wire.IsReply(err, ""):
 		return fmt.Errorf("failed to track the source's writes: %w", err)
+	default:
+		if v.untracked == nil {
+			v.Log("the cutover will compare all keys again if scripts may have run, because the source %v", err)
+		}
+		v.untracked = sources
+		v.scripts, _ = v.scriptCalls(ctx)
 	}
 	err := v.watch.start(ctx, v.Target, targets)
 	if errors.Is(err, errUnwatchable) && !v.unwatched {
@@ -145,6 +157,31 @@ func (v *liveVerifier) compareAfresh(ctx context.Context, targets []string) erro
 	}
 	_, err = v.compareAll(ctx, keyState{Mismatches: 1})
 	return err
+}
+
+// mayHaveMissedWrites reports whether a key may have changed without becoming pending. The stream
+// of a source that denies tracking names every key, except those that a script hides from it.
+func (v *liveVerifier) mayHaveMissedWrites(ctx context.Context) bool {
+	if v.unwatched || v.untracked == nil {
+		return v.unwatched
+	}
+	calls, known := v.scriptCalls(ctx)
+	return !known || calls != v.scripts
+}
+
+// scriptCalls describes how many scripts that can write have run on the untracked sources.
+func (v *liveVerifier) scriptCalls(ctx context.Context) (calls string, known bool) {
+	for _, addr := range v.untracked {
+		err := withConn(ctx, v.Source, addr, func(conn *wire.Conn) error {
+			info, err := conn.Info("commandstats")
+			calls += fmt.Sprintln(info["cmdstat_eval"], info["cmdstat_evalsha"], info["cmdstat_fcall"])
+			return err
+		})
+		if err != nil {
+			return "", false
+		}
+	}
+	return calls, true
 }
 
 // currentBasis describes what a comparison depends on, and returns the target's primaries. A

@@ -175,6 +175,24 @@ func TestCutoverCopiesUnreplicatedWrites(t *testing.T) {
 	expect(t, target, "MGET changed added deleted", `*[$"2" $"2" $null]`)
 }
 
+func TestCutoverFindsUnreplicatedWritesWithoutTracking(t *testing.T) {
+	testnode.Parallel(t)
+	for _, denied := range []string{"-client|tracking", "-client|tracking -info"} {
+		source, target := startRedis(t), testnode.StartCairn(t)
+		run(t, source, "SET changed 1", "ACL SETUSER copier on >pw ~* &* +@all "+denied)
+		s := migration(t, "copier:pw@"+source.Addr(), target).live(t)
+		run(t, source, "EVAL redis.set_repl(redis.REPL_NONE);redis.call('MSET','changed',2,'added',2) 0")
+		cutover(t, s)
+		expect(t, target, "MGET changed added", `*[$"2" $"2"]`)
+
+		// A key that only the target has may be another client's, so it is not deleted.
+		run(t, target, "FLUSHALL")
+		s = migration(t, "copier:pw@"+source.Addr(), target).live(t)
+		run(t, source, "EVAL redis.set_repl(redis.REPL_NONE);redis.call('DEL','added') 0")
+		wantError(t, s.Cutover(), "does not match the source in 1 key")
+	}
+}
+
 func TestCutoverWhileSourceDeletes(t *testing.T) {
 	testnode.Parallel(t)
 	source, target := startRedis(t), testnode.StartCairn(t)
