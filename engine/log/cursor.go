@@ -94,13 +94,13 @@ func (c *Cursor) ready() (bool, error) {
 		return true, nil
 	}
 	start, end, err := c.l.locate(c.off)
+	if err == nil && c.in != nil && c.in.seg.start != start {
+		err = c.Close() // also at the end of the log: an open file keeps a dropped segment on disk
+	}
 	if err != nil || c.off == end {
 		return false, err
 	}
-	if c.in == nil || c.in.seg.start != start {
-		if err := c.Close(); err != nil {
-			return false, err
-		}
+	if c.in == nil {
 		file, err := c.l.fs.Open(c.l.segmentPath(start), vfs.SequentialReadsOption)
 		if err != nil && c.off < c.l.Start() { // dropped concurrently
 			return false, fmt.Errorf("%w: %d, it starts at %d", ErrDropped, c.off, c.l.Start())

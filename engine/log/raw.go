@@ -78,13 +78,13 @@ func (r *RawReader) ready() (bool, error) {
 		return true, nil
 	}
 	start, end, err := r.l.locate(r.off)
+	if err == nil && r.start != start {
+		err = r.Close() // as in Cursor.ready
+	}
 	if err != nil || r.off == end {
 		return false, err
 	}
-	if r.file == nil || r.start != start {
-		if err := r.Close(); err != nil {
-			return false, err
-		}
+	if r.file == nil {
 		if r.file, err = r.l.fs.Open(r.l.segmentPath(start), vfs.SequentialReadsOption); err != nil {
 			r.l.o.OnReadError(r.l.segmentPath(start))
 			return false, fileError(err)
