@@ -1,8 +1,10 @@
 package command
 
 import (
+	"bytes"
 	"fmt"
-	"slices"
+
+	"github.com/cairndb/cairn/server/config"
 )
 
 // redactedArg replaces an argument that a log must not contain.
@@ -27,9 +29,12 @@ func slowlogArgs(cmd *Command, args [][]byte, maxArgs, maxBytes int) []string {
 	return redacted
 }
 
-// secretDirectives are the directives whose values are passwords or usernames.
-var secretDirectives = []string{"requirepass", "masterauth", "primaryauth", "masteruser", "primaryuser",
-	"tls-key-file-pass", "tls-client-key-file-pass", "cluster-bus-secret"}
+// secretValue reports whether the value of a directive may hold a password or a username. An
+// unknown directive may be a misspelled requirepass, and a URL can include credentials.
+func secretValue(directive, value []byte) bool {
+	name, err := config.Canonical(string(directive))
+	return err != nil || config.Secret(name) || name == "masteruser" || bytes.ContainsAny(value, "@?")
+}
 
 // secretArg reports whether args[i] holds a password, a ticket or a username.
 func secretArg(cmd *Command, args [][]byte, i int) bool {
@@ -38,16 +43,14 @@ func secretArg(cmd *Command, args [][]byte, i int) bool {
 		return i > 0
 	case "hello":
 		return i >= 3 && (EqualFold(args[i-1], "auth") || i >= 4 && EqualFold(args[i-2], "auth"))
-	case "acl|setuser", "acl|getuser", "acl|deluser", "cairn.acl|setuser", "cairn.acl|deluser", "cairn.acl|share":
+	case "acl|setuser", "acl|getuser", "acl|deluser", "acl|dryrun", "cairn.acl|setuser", "cairn.acl|deluser", "cairn.acl|share":
 		return i >= 2
 	case "cairn.proxy|attach":
 		return i == 3
-	case "acl|dryrun":
-		return i == 2
 	case "client|kill":
 		return i >= 3 && EqualFold(args[i-1], "user")
 	case "config|set", "config|persist":
-		return i >= 3 && slices.ContainsFunc(secretDirectives, func(name string) bool { return EqualFold(args[i-1], name) })
+		return i >= 3 && (i%2 == 1 && secretValue(args[i-1], args[i]) || config.Secret(string(args[i-1])))
 	case "migrate":
 		return i >= 7 && (EqualFold(args[i-1], "auth") || EqualFold(args[i-1], "auth2") || EqualFold(args[i-2], "auth2"))
 	}
