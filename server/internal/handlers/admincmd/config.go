@@ -3,9 +3,11 @@ package admincmd
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/cairndb/cairn/server/command"
 	"github.com/cairndb/cairn/server/command/arg"
+	"github.com/cairndb/cairn/server/config"
 )
 
 var configCommands = []*command.Command{
@@ -49,6 +51,9 @@ func configGet(c *command.Ctx) {
 		patterns = append(patterns, string(a))
 	}
 	pairs := c.Node.Config.Get(patterns)
+	if _, confined := c.Namespace(); confined { // a password would lead out of the namespace
+		pairs = slices.DeleteFunc(pairs, func(p [2]string) bool { return config.Secret(p[0]) })
+	}
 	c.Out.Map(len(pairs))
 	for _, p := range pairs {
 		c.Out.BulkString(p[0])
