@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"slices"
 
+	"github.com/cairndb/cairn/server/acl"
 	"github.com/cairndb/cairn/server/internal/audit"
 	"github.com/cairndb/cairn/server/node"
 )
@@ -13,8 +14,10 @@ import (
 
 // auditTrail holds a session's events whose results are not final.
 type auditTrail struct {
-	nested  []audit.Event // commands of the running EXEC or script
-	waiting *audit.Event  // the request that waits for a background task
+	nested   []audit.Event // commands of the running EXEC or script
+	waiting  *audit.Event  // the request that waits for a background task
+	ifDenied *audit.Event  // replaces waiting if the task denies the request
+	denials  int           // the number of recorded denials
 }
 
 // auditedCall is the state of a command before it runs. The command may change the user, the
@@ -23,6 +26,7 @@ type auditedCall struct {
 	event   audit.Event
 	enabled bool
 	reply   int // offset of the reply in Out.Buf
+	denials int // auditTrail.denials
 }
 
 // AuditEvent returns an event of the session's client, without a result.
@@ -31,7 +35,7 @@ func (s *Session) AuditEvent(class audit.Class, command string) audit.Event {
 }
 
 func (c *Ctx) beginAudit() auditedCall {
-	call := auditedCall{reply: len(c.Out.Buf)}
+	call := auditedCall{reply: len(c.Out.Buf), denials: c.trail.denials}
 	switch {
 	case c.Cmd.Flags&(Admin|Audited) != 0:
 		call.event = c.AuditEvent(audit.Admin, c.Cmd.Name)
@@ -58,6 +62,16 @@ func (c *Ctx) endAudit(call *auditedCall, returned bool) {
 		}
 		c.trail.nested = nil
 	}
+	// Some handlers, such as those of search, deny access to keys that the request does not name.
+	if returned && !runsAgain && c.trail.denials == call.denials && log.Enabled(audit.Denied) {
+		switch {
+		case awaits && !c.user.Permissions().All():
+			c.trail.ifDenied = new(c.denialEvent(c.Cmd, c.Args, acl.DeniedKey.String()))
+		case c.repliedWithDenial(call.reply):
+			c.auditDenial(c.Node, c.Cmd, c.Args, acl.DeniedKey.String(), 0)
+			return
+		}
+	}
 	if runsAgain || !call.enabled && (e.Class != audit.Admin || !log.Enabled(e.Class)) {
 		return
 	}
@@ -73,6 +87,21 @@ func (c *Ctx) endAudit(call *auditedCall, returned bool) {
 	default:
 		log.Record(e)
 	}
+}
+
+// finishAudit records a request whose background task has ended, given the offset of its reply.
+func (c *Ctx) finishAudit(reply int) {
+	switch t := &c.trail; {
+	case t.ifDenied != nil && c.repliedWithDenial(reply):
+		t.waiting = t.ifDenied
+	case t.waiting != nil:
+		c.setAuditResult(t.waiting, reply)
+	}
+	c.recordWaiting(c.Node)
+}
+
+func (c *Ctx) repliedWithDenial(reply int) bool {
+	return c.repliedWithError(reply) && bytes.HasPrefix(c.Out.Buf[reply:], []byte("-NOPERM "))
 }
 
 // setAuditResult derives the result from the reply at Out.Buf[reply]. It takes only the code of an
@@ -105,6 +134,7 @@ func (c *Ctx) rollBackAudit(mark int) {
 
 // recordWaiting records the request that has waited for a background task, if it is audited.
 func (s *Session) recordWaiting(n *node.Node) {
+	s.trail.ifDenied = nil
 	if e := s.trail.waiting; e != nil {
 		s.trail.waiting = nil
 		n.Audit.Record(*e)
@@ -130,10 +160,16 @@ func (s *Session) auditDenial(n *node.Node, cmd *Command, args [][]byte, reason 
 	if !n.Audit.Enabled(audit.Denied) {
 		return
 	}
-	e := s.AuditEvent(audit.Denied, cmd.Name)
-	e.DB, e.Args, e.Result, e.Reason = s.QueueDB(), auditArgs(cmd, args), audit.Rejected, reason
+	s.trail.denials++
+	e := s.denialEvent(cmd, args, reason)
 	if at > 0 && !secretArg(cmd, args, at) {
 		e.Object = audit.Text(args[at])
 	}
 	n.Audit.Record(e)
+}
+
+func (s *Session) denialEvent(cmd *Command, args [][]byte, reason string) audit.Event {
+	e := s.AuditEvent(audit.Denied, cmd.Name)
+	e.DB, e.Args, e.Result, e.Reason = s.QueueDB(), auditArgs(cmd, args), audit.Rejected, reason
+	return e
 }

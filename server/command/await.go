@@ -55,9 +55,8 @@ func (c *Ctx) Finish() {
 	if reply < len(c.Out.Buf) && c.Out.Buf[reply] == '-' {
 		c.Node.Stats.CountError(c.Out.Buf[reply+1:])
 	}
-	if c.trail.waiting != nil && c.task == nil { // the reply may have started another task
-		c.setAuditResult(c.trail.waiting, reply)
-		c.recordWaiting(c.Node)
+	if c.task == nil { // the reply may have started another task
+		c.finishAudit(reply)
 	}
 }
 

@@ -48,8 +48,9 @@ func (c *Ctx) MayFlushWith(cmd *Command, args [][]byte, db int) bool {
 // auditProtection records a request that was denied to protect the namespace with a prefix.
 func (c *Ctx) auditProtection(cmd *Command, args [][]byte, prefix []byte) {
 	if c.Node.Audit.Enabled(audit.Denied) {
-		e := c.AuditEvent(audit.Denied, cmd.Name)
-		e.Args, e.Result, e.Reason, e.Object = auditArgs(cmd, args), audit.Rejected, "namespace", audit.Text(prefix)
+		c.trail.denials++
+		e := c.denialEvent(cmd, args, "namespace")
+		e.Object = audit.Text(prefix)
 		c.Node.Audit.Record(e)
 	}
 }
