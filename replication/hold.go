@@ -2,6 +2,7 @@ package replication
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/cairndb/cairn/engine"
@@ -151,4 +152,22 @@ func (m *Manager) release(id string, r *retained) {
 	r.timer.Stop()
 	r.hold.Release()
 	delete(m.retained, id)
+}
+
+// DiscardCopies stops holding log for the replicas that have disconnected, and removes the files of
+// unfinished syncs and repairs. It is for a node that has left its shard.
+func (m *Manager) DiscardCopies() error {
+	m.roleMu.Lock()
+	defer m.roleMu.Unlock()
+	m.mu.Lock()
+	for id, r := range m.retained {
+		m.release(id, r)
+	}
+	inUse := m.link != nil || m.replacing || m.closed
+	m.mu.Unlock()
+	if inUse {
+		return errors.New("the node is replicating or shutting down")
+	}
+	m.stopDiscarding()
+	return errors.Join(engine.DiscardIncoming(m.o.Dir, m.o.FS), m.Store().DiscardResync())
 }

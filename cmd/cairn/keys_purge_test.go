@@ -279,3 +279,26 @@ func TestPurgeNamesMembersThatCannotPurge(t *testing.T) {
 	}
 	expectOutput(t, exitFailure, "keys purge --yes redis://app:pw@"+primary.Addr(), "nothing was changed", "NOPERM")
 }
+
+func TestRemovedNodesKeepNoValues(t *testing.T) {
+	testnode.Parallel(t)
+	marker := newMarker()
+	nodes := createCluster(t, 2, 1)
+	eventually(t, nodes[0], "FT.CREATE", "idx", "PREFIX", "1", "doc:", "SCHEMA", "body", "TEXT", "NOSTEM")
+	for _, tag := range []string{"a", "b"} { // on different shards
+		plant(t, owner(t, nodes, tag), tag, marker)
+	}
+	primary := owner(t, nodes, "a")
+	id := do(t, primary.Port, "CLUSTER", "MYID").Text
+	leaving := slices.DeleteFunc(slices.Clone(nodes), func(n *testnode.Node) bool {
+		return n != primary && !strings.Contains(do(t, n.Port, "CLUSTER", "NODES").Text, "myself,slave "+id)
+	})
+	if len(leaving) != 2 {
+		t.Fatalf("the shard has %d members, want 2", len(leaving))
+	}
+	for _, n := range leaving {
+		poll.Until(t, "the node has the marker", func() bool { return len(filesWith(t, n.Dir, marker)) > 0 })
+	}
+	cairn(t, exitOK, "cluster", "remove", owner(t, nodes, "b").Addr(), leaving[0].Addr(), leaving[1].Addr(), "--yes")
+	expectErased(t, marker, leaving...)
+}

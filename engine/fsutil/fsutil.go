@@ -16,6 +16,16 @@ import (
 // file behind, and the next call overwrites it.
 const TempSuffix = ".tmp"
 
+// ReadFile returns the content of a file.
+func ReadFile(fs vfs.FS, path string) ([]byte, error) {
+	f, err := fs.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	content, err := io.ReadAll(f)
+	return content, errors.Join(err, f.Close())
+}
+
 // WriteFile creates or truncates a file, and syncs its content. The directory entry is not durable
 // until SyncDir.
 func WriteFile(fs vfs.FS, path string, content []byte) error {

@@ -80,6 +80,9 @@ type archiver struct {
 	hold          *engine.LogHold // nil if the log is not held
 	releaseReason string          // why the hold was released
 	sealAt        uint64          // the offset of the last request for a seal; see purge.go
+	// rounds is the context of all rounds until Manager.Abandon cancels it.
+	rounds       context.Context
+	cancelRounds context.CancelFunc
 }
 
 // archived describes how much of a store's log the bucket has.
@@ -98,6 +101,13 @@ func (a *archiver) init(m *Manager) {
 	a.m = m
 	a.wakeUp = make(chan struct{}, 1)
 	a.changed = make(chan struct{})
+	a.rounds, a.cancelRounds = context.WithCancel(m.ctx)
+}
+
+func (a *archiver) roundContext() context.Context {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.rounds
 }
 
 // wake triggers a round immediately.
@@ -111,7 +121,7 @@ func (a *archiver) wake() {
 func (a *archiver) run() {
 	for retry := a.m.o.retry; ; {
 		began := time.Now()
-		err := a.round(a.m.ctx)
+		err := a.round(a.roundContext())
 		a.m.recordResult(taskArchive, err)
 		a.failing.Store(err != nil)
 		pause := a.m.o.Settings().LogInterval - time.Since(began)

@@ -2,6 +2,7 @@ package backup
 
 import (
 	"context"
+	"fmt"
 	"sync"
 	"sync/atomic"
 )
@@ -69,6 +70,25 @@ func (m *Manager) AwaitFinal(ctx context.Context) error {
 	end := m.o.Store().Log().End()
 	return m.waitArchive(ctx, func(s *archived) bool { return s.at >= end && (s.drained || role.ownsKeys()) })
 }
+
+// Abandon releases the log and the checkpoint of a node that has left its line, without waiting for
+// the storage. Log that is not archived yet is lost to the archive. It does nothing if the node has
+// a line.
+func (m *Manager) Abandon() {
+	if m.archiveRole().Line != "" {
+		return
+	}
+	m.snapshots.abort(errAbandoned)
+	a := &m.archive
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.cancelRounds() // a round retries a request for as long as the storage is unreachable
+	a.rounds, a.cancelRounds = context.WithCancel(m.ctx)
+	a.release()
+	a.wake()
+}
+
+var errAbandoned = fmt.Errorf("the node has left its shard: %w", context.Canceled)
 
 // ownsKeys reports whether the line owns all or part of any slot.
 func (r *Role) ownsKeys() bool { return r.Slots != "" || len(r.Open) > 0 }

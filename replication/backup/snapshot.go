@@ -297,13 +297,17 @@ func (s *snapshotter) begin(ctx context.Context) (*SnapshotRun, error) {
 // files that compactions have replaced.
 func (s *snapshotter) abortIfLowSpace() {
 	free, ok := s.m.stateDir.free()
-	if !ok || free >= 2*s.m.o.Settings().Reserve {
-		return
+	if ok && free < 2*s.m.o.Settings().Reserve {
+		s.abort(errLowSpace(free))
 	}
+}
+
+// abort aborts the running snapshot, if any.
+func (s *snapshotter) abort(cause error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.running != nil {
-		s.running.cancel(errLowSpace(free))
+		s.running.cancel(cause)
 	}
 }
 

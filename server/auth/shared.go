@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -26,7 +25,7 @@ func loadShared(fs vfs.FS, conf *config.Config, users *acl.Users) error {
 		return nil
 	}
 	path := fs.PathJoin(conf.Dir(), sharedFile)
-	text, err := readFile(fs, path)
+	text, err := fsutil.ReadFile(fs, path)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
 	}
@@ -39,15 +38,6 @@ func loadShared(fs vfs.FS, conf *config.Config, users *acl.Users) error {
 	}
 	users.Merge(updates)
 	return nil
-}
-
-func readFile(fs vfs.FS, path string) ([]byte, error) {
-	f, err := fs.Open(path)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	return io.ReadAll(f)
 }
 
 func (s *Store) sharedPath() string { return s.o.FS.PathJoin(s.o.Config.Dir(), sharedFile) }

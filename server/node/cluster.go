@@ -9,7 +9,6 @@ import (
 	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/engine/keys"
 	wal "github.com/cairndb/cairn/engine/log"
-	"github.com/cairndb/cairn/engine/wake"
 	"github.com/cairndb/cairn/replication"
 )
 
@@ -97,29 +96,6 @@ func (r clusterRole) ApplyBlocked() bool {
 	defer r.node.UnpinStore()
 	paused, _ := r.node.Clients.Pauses.Paused()
 	return paused || r.node.Loading() || r.node.Store.Stats().Stalled
-}
-
-// emptyTimeout bounds how long a replica that was reset may take to become a primary.
-const emptyTimeout = 10 * time.Second
-
-// Empty deletes the data of a former replica, once it has stopped following its primary.
-func (n *Node) Empty() error {
-	ctx, cancel := context.WithTimeout(n.ctx, emptyTimeout)
-	defer cancel()
-	for n.CurrentStore().Following() {
-		if err := wake.Sleep(ctx, 5*time.Millisecond); err != nil {
-			return err
-		}
-	}
-	n.PinStore()
-	defer n.UnpinStore()
-	txn := n.Store.NewTxn()
-	defer txn.Discard()
-	txn.LockWorld()
-	if err := txn.FlushAll(); err != nil {
-		return err
-	}
-	return txn.Commit()
 }
 
 // HasKeys reports whether there is a key in any database.

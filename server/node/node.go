@@ -106,6 +106,7 @@ type Node struct {
 	Healer *heal.Healer
 	// Purger erases deleted data, once StartPurger has been called.
 	Purger *purge.Purger
+	reset  resetState
 	// Backup archives the store's history. It is nil unless backup-url is set.
 	Backup *backup.Manager
 	// StoreOptions returns the options for reopening the store when it is replaced; it is nil if

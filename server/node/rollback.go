@@ -18,7 +18,7 @@ func (r *Replication) guardTail() {
 	n.Go(func() {
 		for wake.Sleep(n.ctx, tailInterval) == nil {
 			primary := n.View().Self().Primary == ""
-			if linked, _ := r.Link(); linked || primary && n.Cluster.Serving() {
+			if linked, _ := r.Link(); linked || primary && n.Cluster.Serving() || n.ResetStatus().State == ResetErasing {
 				r.ReleaseTail()
 			} else if primary {
 				r.HoldTail()

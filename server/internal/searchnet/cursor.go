@@ -250,10 +250,19 @@ func (t *cursorTable) countLocked(match func(*Cursor) bool) (n int) {
 	return n
 }
 
+// EndCursors closes the idle cursors, which hold rows, spill files and index segments.
+func (s *Service) EndCursors() { s.cursors.closeIdle() }
+
 // close closes the idle cursors. A busy cursor is closed by its reader.
 func (t *cursorTable) close() {
 	t.mu.Lock()
 	t.closed = true
+	t.mu.Unlock()
+	t.closeIdle()
+}
+
+func (t *cursorTable) closeIdle() {
+	t.mu.Lock()
 	var idle []*Cursor
 	for id, cur := range t.open {
 		if !cur.busy {

@@ -1,7 +1,6 @@
 package clustercmd
 
 import (
-	"errors"
 	"fmt"
 	"net"
 
@@ -10,7 +9,6 @@ import (
 	"github.com/cairndb/cairn/cluster/slotmap"
 	"github.com/cairndb/cairn/engine/types"
 	"github.com/cairndb/cairn/server/command"
-	"github.com/cairndb/cairn/server/node"
 )
 
 // This file implements the CLUSTER subcommands for membership and roles: MEET, FORGET, RESET,
@@ -101,7 +99,7 @@ func clusterReset(c *command.Ctx) {
 		return
 	}
 	n := c.Node
-	err := checkReset(n)
+	reset, err := n.NewReset(), n.CheckReset()
 	switch {
 	case err != nil:
 		replyChange(c, err)
@@ -110,43 +108,17 @@ func clusterReset(c *command.Ctx) {
 			awaitSubscribers, end := n.MoveSubscribers()
 			defer end()
 			awaitSubscribers()
-			replica, err := n.Cluster.Leave(hard, func() error {
+			return reset.Finish(n.Cluster.Leave(hard, func() error {
 				n.PinStore()
 				defer n.UnpinStore()
-				return checkReset(n)
-			})
-			return finishReset(n, replica, err)
+				return reset.Begin()
+			}))
 		})
 	default: // a primary, so only its keys need another check
 		var replica bool
-		withWorldLock(c, func() { replica, err = n.Cluster.Leave(hard, func() error { return checkReset(n) }) })
-		awaitChange(c, func() error { return finishReset(n, replica, err) })
+		withWorldLock(c, func() { replica, err = n.Cluster.Leave(hard, reset.Begin) })
+		awaitChange(c, func() error { return reset.Finish(replica, err) })
 	}
-}
-
-// checkReset returns an error if this node is a primary with keys. The store must be pinned.
-func checkReset(n *node.Node) error {
-	if n.View().Self().Primary == "" && n.HasKeys() {
-		return errors.New("CLUSTER RESET can't be called with master nodes containing keys")
-	}
-	return nil
-}
-
-// finishReset deletes what the node had from its cluster, given the results of Cluster.Leave.
-func finishReset(n *node.Node, replica bool, err error) error {
-	if err == nil {
-		err = n.UserStore.Unshare()
-	}
-	if err == nil && n.Settings != nil {
-		err = n.Settings.Leave()
-	}
-	if err == nil && replica {
-		err = n.Empty()
-	}
-	if err != nil {
-		return err
-	}
-	return n.Search.ForgetTemporaries()
 }
 
 func clusterSaveConfig(c *command.Ctx) { replyChange(c, c.Node.Cluster.Save()) }

@@ -57,6 +57,14 @@ func infoServer(n *node.Node, w *infoWriter) {
 	if names := n.Config.PendingRestart(); len(names) > 0 {
 		w.field("config_pending_restart", strings.Join(names, ","))
 	}
+	if n.Cluster != nil {
+		reset := n.ResetStatus()
+		w.field("reset_state", reset.State)
+		if reset.State != node.ResetNone {
+			w.field("reset_progress", reset.Progress)
+			w.field("reset_detail", reset.Detail)
+		}
+	}
 	w.flag("io_threads_active", n.Config.IOThreads() > 1)
 	w.field("availability_zone", n.Config.AvailabilityZone())
 	w.field("host_label", n.Config.ClusterHostLabel())

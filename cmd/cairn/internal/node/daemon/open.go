@@ -149,6 +149,7 @@ func (d *Daemon) startBackground() error {
 	followSettings(d.conf, func() *engine.Store { return n.Store })
 	n.ShareSettings()
 	n.StartPurger()
+	n.ResumeReset()
 	d.repeat(usageInterval, d.deriveDefaults)
 	d.followSecrets()
 	d.guardDir()

@@ -20,7 +20,7 @@ import (
 
 // ownNames match the entries that Cairn creates in a data directory. The store validates them
 // itself.
-var ownNames = []string{"CAIRN*", "LOCK", "LOG-REPAIRED*", "REPLICA-OF*", "REPLICATED", "SETTLED", "UNLOGGED", "ballast", "disk-probe", "epochs", "log", "purge.json*", "scrub.json*", "store"}
+var ownNames = []string{"CAIRN*", "LOCK", "LOG-REPAIRED*", "REPLICA-OF*", "REPLICATED", "RESETTING*", "SETTLED", "UNLOGGED", "ballast", "disk-probe", "epochs", "log", "purge.json*", "scrub.json*", "store"}
 
 // harmless matches files that operators and the system may keep in a data directory, even before
 // the node's first start.

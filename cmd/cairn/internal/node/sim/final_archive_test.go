@@ -104,8 +104,8 @@ func TestNewReplicaContinuesTheArchive(t *testing.T) {
 }
 
 // drainDuringOutage returns a cluster whose second node has lost its only slot since the storage
-// became unreachable.
-func drainDuringOutage(t *testing.T, s *Sim) ([]*Node, *backupStorage) {
+// became unreachable. Its unarchived log has the value.
+func drainDuringOutage(t *testing.T, s *Sim, value string) ([]*Node, *backupStorage) {
 	storage := newBackupStorage(t)
 	nodes := oneShard(t, s, 1, 3, storage.args()...)
 	m := move{nodes[0], nodes[1], 0, 0}
@@ -113,7 +113,7 @@ func drainDuringOutage(t *testing.T, s *Sim) ([]*Node, *backupStorage) {
 	awaitState(t, m.source, "success")
 	awaitArchived(t, m.target)
 	storage.disconnect()
-	do(t, m.target, "SET", tagIn(0), "unarchived")
+	do(t, m.target, "SET", tagIn(0), value)
 	m.reversed().start(t)
 	awaitState(t, m.target, "success")
 	return nodes, storage
@@ -122,7 +122,7 @@ func drainDuringOutage(t *testing.T, s *Sim) ([]*Node, *backupStorage) {
 func TestEmptiedPrimaryWaitsForItsArchive(t *testing.T) {
 	skipVariant(t)
 	Run(t, func(t *testing.T, s *Sim) {
-		nodes, storage := drainDuringOutage(t, s)
+		nodes, storage := drainDuringOutage(t, s, "unarchived")
 		drained := nodes[1]
 		time.Sleep(time.Minute)
 		if info(t, drained, "replication", "role") != "master" {
@@ -149,7 +149,7 @@ func removeNode(t *testing.T, s *Sim, seed, n *Node, force bool) error {
 func TestCommandsKeepUnarchivedLog(t *testing.T) {
 	skipVariant(t)
 	Run(t, func(t *testing.T, s *Sim) {
-		nodes, _ := drainDuringOutage(t, s)
+		nodes, _ := drainDuringOutage(t, s, "unarchived")
 		drained, unused := nodes[1], nodes[2]
 		time.Sleep(5 * time.Second)
 		drained.Stop()
@@ -192,7 +192,7 @@ func TestNewShardWaitsForItsFirstBackup(t *testing.T) {
 func TestDownNodeWithUnarchivedLogStays(t *testing.T) {
 	skipVariant(t)
 	Run(t, func(t *testing.T, s *Sim) {
-		nodes, storage := drainDuringOutage(t, s)
+		nodes, storage := drainDuringOutage(t, s, "unarchived")
 		drained := nodes[1]
 		time.Sleep(5 * time.Second)
 		drained.Kill()

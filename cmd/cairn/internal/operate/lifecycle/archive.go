@@ -7,13 +7,15 @@ import (
 	"strings"
 
 	"github.com/cairndb/cairn/cluster"
+	"github.com/cairndb/cairn/server/wire"
 )
+
+func (n *node) backsUp() bool { return n.fields["backup_archived_offset"] != "" }
 
 // checkArchived records a problem if a node that is down may have the only copy of log that the
 // backup lacks. A running node is asked instead; see forget.
 func (o *Operator) checkArchived(p *Plan, v *view, n *node) {
-	backsUp := func(m *node) bool { return m.fields["backup_archived_offset"] != "" }
-	if n.live() || errors.Is(n.err, errSuperseded) || !slices.ContainsFunc(v.nodes, backsUp) {
+	if n.live() || errors.Is(n.err, errSuperseded) || !slices.ContainsFunc(v.nodes, (*node).backsUp) {
 		return
 	}
 	const risk = "%s is down, and may have log that the backup lacks, because %s. Start it, so that it archives that log. " +
@@ -30,13 +32,34 @@ func (o *Operator) checkArchived(p *Plan, v *view, n *node) {
 // log that the backup lacks. If the storage is failing, Force abandons that log.
 func (o *Operator) forget(ctx context.Context, on, n *node) error {
 	err := o.send(ctx, on.state.Addr, "CLUSTER", "FORGET", n.ID)
-	unarchived := err != nil && strings.Contains(err.Error(), cluster.ErrUnarchived.Error())
-	if !unarchived || !o.Force || n.fields["backup_last_error"] == "" {
+	if !isUnarchived(err) || !o.Force || n.fields["backup_last_error"] == "" {
 		return err
 	}
+	// The erasure may fail, or outlast the request. The node must be forgotten regardless, and
+	// Operator.reset reports the outcome afterwards.
 	if err := o.send(ctx, n.state.Addr, "CLUSTER", "RESET", "HARD"); err != nil {
-		return err
+		if now := o.client(o.Access).Node(ctx, n.state.Addr); now.Err != nil || now.Self().ID == n.ID {
+			return err
+		}
 	}
 	o.Logf("Warning: discarded the unarchived log of %s, so point-in-time recovery has a gap: %s", n, n.fields["backup_last_error"])
 	return o.send(ctx, on.state.Addr, "CLUSTER", "FORGET", n.ID)
+}
+
+func isUnarchived(err error) bool {
+	return err != nil && strings.Contains(err.Error(), cluster.ErrUnarchived.Error())
+}
+
+// confirmArchived returns an error if a former primary that the cluster has forgotten has log that
+// the backup lacks. CLUSTER FORGET cannot ask a node that has failed, and a hard reset does not
+// check. A soft reset does, and its other rejections concern the keys, which checkCopies covers.
+func (o *Operator) confirmArchived(ctx context.Context, n *node) error {
+	if o.Force || !n.backsUp() || n.state.Self().Primary != "" || len(n.state.Peers()) <= 1 {
+		return nil
+	}
+	err := o.send(ctx, n.state.Addr, "CLUSTER", "RESET", "SOFT")
+	if isUnarchived(err) || !errors.As(err, new(wire.ReplyError)) {
+		return err
+	}
+	return nil
 }

@@ -58,9 +58,12 @@ type Plan struct {
 	Steps    []Step   `json:"steps"`
 	Notes    []string `json:"notes"`
 	Warnings []string `json:"warnings"`
+	// NotErased lists the addresses of the removed nodes that keep values in their files.
+	NotErased []string `json:"not_erased,omitempty"`
 	// Result describes the end state.
 	Result string `json:"-"`
 
+	epilogue    string // follows Result once the plan has been executed
 	problems    []error
 	overridable int  // the number of problems that Operator.Force overrides
 	unchecked   bool // the consequences of moving slots are not known yet
@@ -166,6 +169,7 @@ func (o *Operator) Execute(ctx context.Context, p *Plan) error {
 	err := o.runSteps(ctx, p)
 	switch {
 	case err == nil:
+		p.Result += p.epilogue
 		return nil
 	case ctx.Err() != nil:
 		return errors.New("interrupted: completed steps are kept; run the same command again to resume")

@@ -33,8 +33,11 @@ func (o *Operator) Remove(ctx context.Context, r Removal) (*Plan, error) {
 		}
 		if errors.Is(err, errNoCluster) {
 			p := newPlan()
+			for _, addr := range r.Nodes {
+				o.planUnfinishedErasure(ctx, p, addr)
+			}
 			p.Result, p.verify = "None of these nodes is part of a cluster.", func(context.Context) error { return nil }
-			return p, nil
+			return p.checked()
 		}
 	}
 	if err != nil {
@@ -119,8 +122,11 @@ func (o *Operator) planForgotten(ctx context.Context, p *Plan, v *view, addr str
 		p.reject("%w. The cluster has already forgotten it", errFormerPrimary(n))
 	case state.Err == nil && related:
 		o.checkCopies(p, v, n, nil)
-		p.step("remove", addr, fmt.Sprintf("Erase the data of %s, which the cluster has already forgotten", addr),
+		p.step("remove", addr, fmt.Sprintf("Reset %s, which the cluster has already forgotten, %s", addr, o.planErasure(p, n)),
 			func(ctx context.Context) error { return o.evict(ctx, n, []*node{n}) })
+	case state.Err == nil && o.planUnfinishedErasure(ctx, p, addr):
+	case o.wasRemoved(addr, v.ids()) && state.Err != nil:
+		p.note("%s has already been removed. It does not respond, so its erasure cannot be confirmed.", addr)
 	case o.wasRemoved(addr, v.ids()):
 		p.note("%s has already been removed.", addr)
 	case state.Err == nil && (len(state.Peers()) > 1 || len(state.Self().Slots) > 0): // serves other data
@@ -277,10 +283,11 @@ func (o *Operator) planEvictions(p *Plan, nodes, leaving []*node) {
 		return 1
 	}
 	for _, n := range slices.SortedStableFunc(slices.Values(nodes), func(a, b *node) int { return rank(a) - rank(b) }) {
-		description := fmt.Sprintf("Remove %s from the cluster, and erase its copy of the data", n)
+		name := n.String()
 		if !n.live() {
-			description = fmt.Sprintf("Remove the lost node %s (%.8s) from the cluster", n, n.ID)
+			name = fmt.Sprintf("the lost node %s (%.8s)", n, n.ID)
 		}
+		description := fmt.Sprintf("Remove %s from the cluster, %s", name, o.planErasure(p, n))
 		p.step("remove", n.Addr, description, func(ctx context.Context) error { return o.evict(ctx, n, leaving) })
 	}
 }
@@ -367,24 +374,6 @@ func (o *Operator) release(ctx context.Context, v *view, n *node, leaving []*nod
 		return fmt.Errorf("%s still has replicas: %s", n, list(replicas))
 	}
 	return nil
-}
-
-// reset empties a node that the cluster has forgotten, and gives it a new ID, so that it can be
-// added again immediately.
-func (o *Operator) reset(ctx context.Context, n *node) error {
-	return o.await(ctx, func() error {
-		state := o.client(o.Access).Node(ctx, n.state.Addr)
-		if state.Err != nil {
-			return fmt.Errorf("%s has been removed, but not reset: %w", n, state.Err)
-		}
-		switch reset := state.Self().ID != n.ID; {
-		case reset && state.KeyCount() != 0:
-			return fmt.Errorf("%s has been reset, but still has keys: stop it, and delete its data directory", n)
-		case reset:
-			return nil
-		}
-		return o.send(ctx, n.state.Addr, "CLUSTER", "RESET", "HARD")
-	})
 }
 
 // checkRemoved returns an error if one of the nodes is still a member.
