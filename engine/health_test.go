@@ -316,7 +316,6 @@ func TestStartNeedsNoDamagedSegment(t *testing.T) {
 	}
 }
 
-// TestScrubDuringWrites uses a real directory, so that it covers direct I/O.
 // A store that loses files of its open log keeps the writes from before and after that, without a
 // scrub.
 func TestDeletedLogLosesNoWrite(t *testing.T) {
@@ -362,6 +361,37 @@ func TestDeletedLogLosesNoWrite(t *testing.T) {
 	}
 }
 
+func TestMovedDirectoryIsNotCreatedAgain(t *testing.T) {
+	t.Parallel()
+	for _, atOldPath := range []string{"nothing", "an empty directory"} {
+		t.Run(atOldPath, func(t *testing.T) {
+			t.Parallel()
+			o, parent := testOptions(vfs.Default), t.TempDir()
+			old, moved := o.FS.PathJoin(parent, "old"), o.FS.PathJoin(parent, "moved")
+			s := openTest(t, old, o)
+			mustSet(t, s, "key", "v")
+			noError(t, s.Flush(t.Context()))
+			noError(t, o.FS.Rename(old, moved))
+			if atOldPath != "nothing" {
+				noError(t, o.FS.MkdirAll(old, 0o755))
+			} else if c, err := s.Checkpoint(t.Context()); err == nil {
+				t.Errorf("got the checkpoint %s, want an error", c.Dir)
+			}
+			if err := s.Close(); err == nil {
+				t.Error("Close has not reported the missing log")
+			}
+			if names, err := o.FS.List(old); len(names) > 0 || (err == nil) != (atOldPath != "nothing") {
+				t.Errorf("the old path has %q (%v), want %s", names, err, atOldPath)
+			}
+			again := openTest(t, moved, o)
+			if got := again.DBCounts(again.DB(0)).Keys; got != 1 {
+				t.Errorf("got %d keys at the new path, want 1", got)
+			}
+		})
+	}
+}
+
+// TestScrubDuringWrites uses a real directory, so that it covers direct I/O.
 func TestScrubDuringWrites(t *testing.T) {
 	t.Parallel()
 	o := testOptions(vfs.Default)

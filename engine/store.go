@@ -190,6 +190,7 @@ func (s *Store) open() (err error) {
 	if s.lock, err = openDataDir(s.dir, &s.o); err != nil {
 		return err
 	}
+	s.disk.RequireForMkdir(s.dir.Path)
 	// A follower's empty store is never served: its primary replaces the data.
 	if !s.o.Follow && !s.dir.HasResync() {
 		if err := s.dir.CheckStore(); err != nil {
@@ -207,6 +208,7 @@ func (s *Store) open() (err error) {
 		OnFailure:   s.failure.Set,
 		Now:         s.o.Now,
 		OnReadError: s.damage.Suspect,
+		Sibling:     datadir.VersionFile,
 	})
 	if err != nil {
 		return err

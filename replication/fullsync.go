@@ -360,7 +360,7 @@ func (f *fetch) checkFreeSpace() error {
 
 // prune removes files of an earlier attempt that are not in the list.
 func (f *fetch) prune() error {
-	if err := f.fs.MkdirAll(f.dir, 0o755); err != nil {
+	if err := fsutil.Mkdir(f.fs, f.dir, 0o755); err != nil {
 		return err
 	}
 	if err := fsutil.SyncDir(f.fs, f.fs.PathDir(f.dir)); err != nil { // to resume after a power loss

@@ -83,7 +83,7 @@ func makeDir(files vfs.FS, dir string) error {
 	if _, err := files.Stat(dir); err == nil {
 		return nil
 	}
-	if err := files.MkdirAll(dir, dirMode); err != nil {
+	if err := fsutil.Mkdir(files, dir, dirMode); err != nil {
 		return err
 	}
 	return fsutil.SyncDir(files, files.PathDir(dir))

@@ -25,8 +25,7 @@ func TestDataDirReplaced(t *testing.T) {
 	if v, err := old.Do("SET", "of", "old"); err != nil || v.IsError() {
 		t.Fatal(v, err)
 	}
-	// The old node would recreate its log in a directory that has no version file yet, and the
-	// replacement would then refuse to start.
+	// The old node would otherwise stop as soon as it finds its directory missing.
 	if err := errors.Join(old.Pause(), os.Rename(path, aside)); err != nil {
 		t.Fatal(err)
 	}

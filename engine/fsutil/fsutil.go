@@ -92,6 +92,15 @@ func Rename(fs vfs.FS, from, to string) error {
 	return SyncDir(fs, fs.PathDir(to))
 }
 
+// Mkdir creates a directory unless it exists. Unlike MkdirAll it fails if the parent is missing, so
+// that a node whose data directory has been moved does not create it again.
+func Mkdir(fs vfs.FS, dir string, perm os.FileMode) error {
+	if _, err := fs.Stat(fs.PathDir(dir)); err != nil {
+		return err
+	}
+	return fs.MkdirAll(dir, perm)
+}
+
 // SyncDir makes the entries of a directory durable.
 func SyncDir(fs vfs.FS, dir string) error {
 	d, err := fs.OpenDir(dir)

@@ -44,3 +44,16 @@ func readFile(t *testing.T, fs vfs.FS, path string) string {
 	}
 	return string(content)
 }
+
+func TestMkdirCreatesNoParent(t *testing.T) {
+	t.Parallel()
+	fs := vfs.NewMem()
+	if err := Mkdir(fs, "parent/child", 0o755); err == nil {
+		t.Error("got no error without the parent")
+	}
+	for _, dir := range []string{"parent", "parent/child", "parent/child", "/rooted"} {
+		if err := Mkdir(fs, dir, 0o755); err != nil {
+			t.Errorf("%s: %v", dir, err)
+		}
+	}
+}

@@ -121,6 +121,9 @@ type Options struct {
 	// OnReadError is called with the path of a segment that a reader has failed to open or read, or
 	// has found to be corrupt, or that has been deleted. It must not block.
 	OnReadError func(path string)
+	// Sibling, if set, names a file beside the log's directory that identifies their parent. If both
+	// it and the active segment disappear, the log stops instead of continuing in a new segment.
+	Sibling string
 	// Applied returns the offset before which the caller needs no record, all of which have been
 	// synced. If it is set, Open calls it after finding damage, and skips damage that affects no
 	// later record. It reports the skipped files to OnReadError.

@@ -66,17 +66,19 @@ func (l *Log) checkActive() (active SegmentInfo, missing bool) {
 	return active, true
 }
 
-// restoreDir creates the log's directory if it is missing, unless its parent is missing too.
+// restoreDir creates the log's directory if it is missing. It fails if the parent has been moved or
+// deleted, even if another directory has taken its path: no later Open would find a whole log.
 func (l *Log) restoreDir() error {
-	parent := l.fs.PathDir(l.dir)
+	if l.o.Sibling != "" {
+		if _, err := l.fs.Stat(l.fs.PathJoin(l.fs.PathDir(l.dir), l.o.Sibling)); err != nil {
+			return err
+		}
+	}
 	if _, err := l.fs.Stat(l.dir); !errors.Is(err, iofs.ErrNotExist) {
 		return nil
 	}
-	if _, err := l.fs.Stat(parent); err != nil {
+	if err := fsutil.Mkdir(l.fs, l.dir, 0o755); err != nil {
 		return err
 	}
-	if err := l.fs.MkdirAll(l.dir, 0o755); err != nil {
-		return err
-	}
-	return fsutil.SyncDir(l.fs, parent)
+	return fsutil.SyncDir(l.fs, l.fs.PathDir(l.dir))
 }

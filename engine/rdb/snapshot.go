@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/cairndb/cairn/engine"
+	"github.com/cairndb/cairn/engine/fsutil"
 	wal "github.com/cairndb/cairn/engine/log"
 )
 
@@ -148,7 +149,7 @@ func (p *PendingSnapshot) Close() error { return p.checkpoint.Close() }
 
 // assemble builds a data directory from the checkpoint and the log up to st.At.
 func (st *Snapshot) assemble(from *wal.Log, c *engine.Checkpoint, version string) error {
-	if err := st.fs.MkdirAll(st.dir, 0o755); err != nil {
+	if err := fsutil.Mkdir(st.fs, st.dir, 0o755); err != nil {
 		return err
 	}
 	if err := vfs.Copy(st.fs, version, st.fs.PathJoin(st.dir, versionFile)); err != nil {

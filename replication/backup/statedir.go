@@ -60,7 +60,7 @@ func (f *stateDir) create() error {
 	if _, err := f.fs.Stat(f.dir); err == nil {
 		return nil
 	}
-	if err := f.fs.MkdirAll(f.dir, 0o755); err != nil {
+	if err := fsutil.Mkdir(f.fs, f.dir, 0o755); err != nil {
 		return err
 	}
 	return fsutil.SyncDir(f.fs, f.fs.PathDir(f.dir))

@@ -14,6 +14,7 @@ type FS struct {
 	vfs.FS
 	ops   tracker
 	probe prober
+	root  string // see RequireForMkdir
 }
 
 // New starts to watch fs.
@@ -75,9 +76,18 @@ func (fs *FS) Remove(name string) error {
 	return fs.FS.Remove(name)
 }
 
+// RequireForMkdir makes MkdirAll fail while root is missing, so that neither the store nor Pebble
+// creates a data directory again that has been moved. Call it before fs is used concurrently.
+func (fs *FS) RequireForMkdir(root string) { fs.root = root }
+
 // MkdirAll implements vfs.FS.
 func (fs *FS) MkdirAll(dir string, perm os.FileMode) error {
 	defer fs.ops.end(fs.ops.begin(0))
+	if fs.root != "" {
+		if _, err := fs.Stat(fs.root); err != nil {
+			return err
+		}
+	}
 	return fs.FS.MkdirAll(dir, perm)
 }
 

@@ -13,6 +13,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/cairndb/cairn/engine/fsutil"
 	"github.com/cairndb/cairn/engine/search/expr"
 )
 
@@ -60,7 +61,7 @@ func (s *spill) create() error {
 	if s.env.TempDir == "" {
 		return fmt.Errorf("ERR the aggregation needs more than %d bytes of memory", s.env.Memory)
 	}
-	if err := fs.MkdirAll(s.env.TempDir, 0o700); err != nil {
+	if err := fsutil.Mkdir(fs, s.env.TempDir, 0o700); err != nil {
 		return spillError(err)
 	}
 	path := fs.PathJoin(s.env.TempDir, "aggregate-"+rand.Text()+".tmp")

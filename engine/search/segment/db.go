@@ -147,7 +147,7 @@ func (db *DB) prepareDir(dir string) error {
 	if err := fs.RemoveAll(db.tempDir); err != nil {
 		return err
 	}
-	if err := fs.MkdirAll(db.tempDir, 0o700); err != nil {
+	if err := cmp.Or(fsutil.Mkdir(fs, dir, 0o700), fsutil.Mkdir(fs, db.tempDir, 0o700)); err != nil {
 		return err
 	}
 	if err := db.probeSpace(); err != nil {

@@ -40,7 +40,7 @@ func (d directory) path(id tailID, suffix string) string {
 }
 
 func (d directory) create() error {
-	if err := d.fs.MkdirAll(d.name, 0o755); err != nil {
+	if err := fsutil.Mkdir(d.fs, d.name, 0o755); err != nil {
 		return err
 	}
 	return fsutil.SyncDir(d.fs, d.fs.PathDir(d.name))

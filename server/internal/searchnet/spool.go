@@ -9,6 +9,8 @@ import (
 	"sync"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/cairndb/cairn/engine/fsutil"
 )
 
 // maxSpoolBytes limits the disk space of one reply.
@@ -67,7 +69,7 @@ func (p *Spool) open() error {
 	}
 	fs := p.fs()
 	dir := fs.PathJoin(p.s.o.Config.Dir(), spillDir)
-	if err := fs.MkdirAll(dir, 0o700); err != nil {
+	if err := fsutil.Mkdir(fs, dir, 0o700); err != nil {
 		return err
 	}
 	path := fs.PathJoin(dir, "reply-"+rand.Text()+".tmp")
