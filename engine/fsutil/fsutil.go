@@ -47,12 +47,13 @@ func ReplaceFile(fs vfs.FS, path string, content []byte) error {
 }
 
 // ReplaceUserFile is like ReplaceFile, for a path that a user has chosen. It calls write to produce
-// the content. It follows a symbolic link, keeps the owner and permissions of an existing file, and
-// leaves no temporary file if it fails. A new file gets mode.
+// the content. It follows a symbolic link, and leaves no temporary file if it fails. An existing
+// file keeps its owner, its group and their permissions, but other users lose access. A new file
+// gets mode.
 func ReplaceUserFile(path string, mode os.FileMode, write func(io.Writer) error) error {
 	old, err := os.Stat(path)
 	if err == nil {
-		mode = old.Mode().Perm()
+		mode = old.Mode().Perm() &^ otherAccess
 		if path, err = filepath.EvalSymlinks(path); err != nil {
 			return err
 		}

@@ -185,13 +185,17 @@ type Options struct {
 // store's modifications.
 func New(o Options) *Node {
 	store, cl := o.Store, o.Cluster
+	var id func() string
+	if cl != nil {
+		id = cl.MyID
+	}
 	n := &Node{
 		Store:    store,
 		Cluster:  cl,
 		Config:   o.Config,
 		Clients:  clients.NewRegistry(),
 		Users:    o.Users,
-		Audit:    audit.Start(o.Config, o.Logger),
+		Audit:    audit.Start(o.Config, id, o.Logger),
 		Hub:      &pubsub.Hub{},
 		Monitors: &pubsub.Monitors{},
 		Started:  time.Now(),

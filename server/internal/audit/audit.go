@@ -3,9 +3,11 @@ package audit
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"log/slog"
+	"net"
 	"os"
 	"slices"
 	"strconv"
@@ -14,6 +16,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/cairndb/cairn/engine/fsutil"
 	"github.com/cairndb/cairn/server/config"
 )
 
@@ -33,6 +36,7 @@ const (
 type Log struct {
 	conf   *config.Config
 	logger *slog.Logger
+	node   func() string
 	lost   atomic.Uint64
 	ended  sync.WaitGroup
 
@@ -79,6 +83,7 @@ type Event struct {
 // entry is one line of the log.
 type entry struct {
 	Time string `json:"time"`
+	Node string `json:"node"`
 	Event
 	// Lost is the number of lines dropped before this one.
 	Lost uint64 `json:"lost,omitempty"`
@@ -97,14 +102,25 @@ func Text(name []byte) string {
 	return text
 }
 
-// Start returns the log that conf specifies, or nil if audit-file is not set.
-func Start(conf *config.Config, logger *slog.Logger) *Log {
+// Start returns the log that conf specifies, or nil if audit-file is not set. id returns the
+// node's ID, and is nil in standalone mode.
+func Start(conf *config.Config, id func() string, logger *slog.Logger) *Log {
 	if conf.AuditFile() == "" {
 		return nil
 	}
-	a := &Log{conf: conf, logger: logger, lines: make(chan []byte, maxQueue)}
+	a := &Log{conf: conf, logger: logger, node: nodeName(conf, id), lines: make(chan []byte, maxQueue)}
 	a.ended.Go(a.write)
 	return a
+}
+
+// nodeName returns a function that identifies the node in merged logs. A cluster node's ID can
+// change while it runs. A standalone node has no ID that survives a restart.
+func nodeName(conf *config.Config, id func() string) func() string {
+	if id != nil {
+		return id
+	}
+	host, _ := os.Hostname() // the port alone still distinguishes the nodes of one machine
+	return func() string { return net.JoinHostPort(host, strconv.Itoa(cmp.Or(conf.Port(), conf.TLSPort()))) }
 }
 
 // Enabled reports whether events of a class are to be recorded.
@@ -120,9 +136,9 @@ func (a *Log) Record(events ...Event) {
 	var text bytes.Buffer
 	encoder := json.NewEncoder(&text)
 	encoder.SetEscapeHTML(false) // ACL rules contain & and >
-	lost, now := a.lost.Swap(0), time.Now().Format(time.RFC3339Nano)
+	lost, now, node := a.lost.Swap(0), time.Now().Format(time.RFC3339Nano), a.node()
 	for i, e := range events {
-		line := entry{Time: now, Event: e}
+		line := entry{Time: now, Node: node, Event: e}
 		if i == 0 {
 			line.Lost = lost
 		}
@@ -164,6 +180,7 @@ func appendFile(path string, text []byte) error {
 	if err != nil {
 		return err
 	}
+	_ = fsutil.Restrict(f) // fails for another user's file, which is no reason to lose events
 	_, err = f.Write(text)
 	if closed := f.Close(); err == nil {
 		err = closed

@@ -9,7 +9,7 @@ import (
 
 // Dropped lines are counted in the next line that is queued.
 func TestAuditCountsDroppedLines(t *testing.T) {
-	a := &Log{conf: config.Default(), lines: make(chan []byte, 1)}
+	a := &Log{conf: config.Default(), node: nodeName(config.Default(), nil), lines: make(chan []byte, 1)}
 	for _, lost := range []uint64{0, 3, 0} {
 		record := func() { a.Record(Event{Class: Denied, User: "ann", Command: "get"}) }
 		record()

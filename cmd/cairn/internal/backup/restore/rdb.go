@@ -79,6 +79,7 @@ func (j *Job) writeRDB(ctx context.Context, format rdb.Format) (w rdb.FileStats,
 		return w, err
 	}
 	part := j.export + ".part"
+	_ = os.Remove(part) // a leftover would keep its mode
 	file, err := os.Create(part)
 	if err != nil {
 		return w, err

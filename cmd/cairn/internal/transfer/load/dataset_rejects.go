@@ -10,6 +10,7 @@ import (
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/cli/human"
 	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/dataset"
+	"github.com/cairndb/cairn/engine/fsutil"
 )
 
 // rejects collects the records that are left out. It replaces the content of its file only after
@@ -32,6 +33,10 @@ func (d *Dataset) SaveRejects(path string) error {
 	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE, 0o600)
 	if err != nil {
 		return fmt.Errorf("--rejects: %w", err)
+	}
+	if err := fsutil.Restrict(file); err != nil {
+		_ = file.Close()
+		return fmt.Errorf("--rejects: other users can access the file: %w", err)
 	}
 	d.rejects = &rejects{file: file, saved: newSpool()}
 	return nil
