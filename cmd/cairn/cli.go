@@ -70,8 +70,8 @@ func (c *cliCmd) Run(parsed *kong.Context, out *output, access *accessFlags) err
 	} else if err := c.checkLateFlags(parsed.Flags()); err != nil {
 		return err
 	}
-	if len(c.Request) > 0 {
-		settings.Pin = nil // a single command never reconnects
+	if len(c.Request) > 0 && !settings.HasPassword() {
+		settings.Pin = nil // a single command never reconnects, and a redirection discloses nothing
 	}
 	file, ok := out.stdout.(*os.File)
 	toTerminal := ok && term.IsTerminal(int(file.Fd()))

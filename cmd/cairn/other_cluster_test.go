@@ -38,7 +38,7 @@ func TestAddressOfAnotherCluster(t *testing.T) {
 	if n := do(t, theirs.Port, "DBSIZE").Int(); n != 0 {
 		t.Errorf("the other cluster has %d keys", n)
 	}
-	if v, err := conn.Do("CLUSTER", "MIGRATION", "IMPORT", "16383", "16383"); !strings.Contains(v.Text, "the node at "+theirs.Addr()+" is ") {
+	if v, err := conn.Do("CLUSTER", "MIGRATION", "IMPORT", "16383", "16383"); !strings.Contains(v.Text, "belongs to another cluster") {
 		t.Errorf("import: got %v, %v", v, err)
 	}
 }

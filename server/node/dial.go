@@ -10,6 +10,7 @@ import (
 
 	"github.com/cairndb/cairn/cluster"
 	"github.com/cairndb/cairn/server/config"
+	"github.com/cairndb/cairn/server/wire"
 )
 
 // dial connects to another node's client port. If secure is set, it uses TLS with this node's
@@ -42,13 +43,23 @@ func (n *Node) dialTarget(ctx context.Context, addr string) (net.Conn, error) {
 	return n.dial(ctx, addr, n.isSecure(addr))
 }
 
-// dialPrimary implements replication.Options.Dial.
-func (n *Node) dialPrimary(ctx context.Context, addr string) (net.Conn, error) {
+// dialMember connects to a node that will receive masterauth. It implements
+// replication.Options.Dial. In a cluster, the address comes from the topology and may have been
+// reused. A standalone node has no identity to compare.
+func (n *Node) dialMember(ctx context.Context, addr string) (net.Conn, error) {
 	secure := n.Config.TLSReplication()
 	if secure && n.Cluster != nil && !n.isSecure(addr) {
 		return nil, fmt.Errorf("the primary at %s has no tls-port: set it on all nodes before tls-replication", addr)
 	}
-	return n.dial(ctx, addr, secure)
+	conn, err := n.dial(ctx, addr, secure)
+	if err != nil || n.Cluster == nil {
+		return conn, err
+	}
+	if err := wire.PinTo(n.Proof()).Verify(ctx, wire.NewConn(conn)); err != nil {
+		_ = conn.Close()
+		return nil, err
+	}
+	return conn, nil
 }
 
 // isSecure reports whether addr is the TLS port of a cluster node.

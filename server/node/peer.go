@@ -21,7 +21,7 @@ var errPeerRejected = errors.New("request rejected by the node")
 // dialPeer connects to another node and authenticates as a replica would (masteruser, masterauth).
 // The connection is closed when ctx is canceled.
 func (n *Node) dialPeer(ctx context.Context, addr string) (*peer, error) {
-	plain, err := n.dialPrimary(ctx, addr)
+	plain, err := n.dialMember(ctx, addr)
 	if err != nil {
 		return nil, err
 	}

@@ -53,7 +53,7 @@ func newReplication(n *Node) *Replication {
 	}
 	r.Manager = replication.NewManager(n.Store, replication.Options{
 		NodeID: n.RunID, CurrentID: id, Shard: n.shardData, FS: n.fs, Dir: n.Config.Dir(), LogSegmentBytes: n.Config.LogSegmentSize(),
-		Replace: n.replaceStore, Logger: n.Logger, OnMessage: n.handlePrimaryMessage, Dial: n.dialPrimary, Login: n.loginToPeer,
+		Replace: n.replaceStore, Logger: n.Logger, OnMessage: n.handlePrimaryMessage, Dial: n.dialMember, Login: n.loginToPeer,
 		SamePrimary: samePrimary, Members: members, AckNote: n.Search.ReportUses, OnAckNote: n.Search.UsesReported,
 		OnSetAside: onSetAside, BeforeSync: beforeSync, Differs: func() bool { return n.Healer.Differs() },
 		OnCompared: func(equal, different []uint16) { n.Healer.Compared(equal, different) }, BeforeDiscard: n.Rollbacks.Save,

@@ -47,8 +47,8 @@ type Access struct {
 	// is trusted in addition to the system's, and a client certificate with its key.
 	CACert, Cert, Key string
 
-	// Pin, if set, restricts the program to one cluster. Endpoint.Dial applies it. A caller of
-	// Access.Dial must call Pin.Check after it has logged in.
+	// Pin, if set, restricts the program to one cluster. Dial calls Pin.Verify, and its caller must
+	// call Pin.Check after it has logged in. Endpoint.Dial does both.
 	Pin *Pin
 }
 
@@ -64,6 +64,9 @@ type PasswordSource interface {
 
 // Rotates reports whether the password comes from Source.
 func (a Access) Rotates() bool { return a.Source != nil && a.Password == a.Source.Initial() }
+
+// HasPassword reports whether Login can send a password, now or later.
+func (a Access) HasPassword() bool { return a.Password != "" || a.Rotates() }
 
 // Login authenticates a connection; see Conn.Login.
 func (a Access) Login(c *Conn) error {
@@ -83,14 +86,23 @@ func Dial(addr string) (*Conn, error) {
 // DialContext is like Dial, with ctx bounding the connection attempt. The connection outlives ctx.
 func DialContext(ctx context.Context, addr string) (*Conn, error) { return Access{}.Dial(ctx, addr) }
 
-// Dial connects to a node without authenticating. The connection outlives ctx.
+// Dial connects to a node without authenticating, and verifies that it may receive a password (see
+// Pin.Verify). The connection outlives ctx.
 func (a Access) Dial(ctx context.Context, addr string) (*Conn, error) {
 	conn, err := a.dial(ctx, addr)
 	if own := configForHost(a.TLS, addr, err); own != nil {
 		a.TLS = own
-		return a.dial(ctx, addr)
+		conn, err = a.dial(ctx, addr)
 	}
-	return conn, err
+	if err != nil {
+		return nil, err
+	}
+	conn.dialed = addr
+	if err := a.Pin.Verify(ctx, conn); err != nil {
+		_ = conn.Close()
+		return nil, err
+	}
+	return conn, nil
 }
 
 // configForHost returns a copy of conf that expects the host of addr, if err reports that the

@@ -26,6 +26,12 @@ type Conn struct {
 	mayNeedTLS bool
 	// infoDenied is the NOPERM reply to CLUSTER INFO. Asking again would flood the node's ACL log.
 	infoDenied error
+	// noProof is set if the server has rejected CAIRN.IDENTIFY.
+	noProof bool
+	// proof is the reply that Pin.Verify has received, until the check after the login uses it.
+	proof *Proof
+	// dialed is the address that Access.Dial or Endpoint.Dial was given.
+	dialed string
 }
 
 const (

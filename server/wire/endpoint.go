@@ -96,6 +96,20 @@ func (e Endpoint) String() string { return e.Addr }
 // Dial connects to a node of the endpoint, authenticates, and applies e.Pin. The connection
 // outlives ctx.
 func (e Endpoint) Dial(ctx context.Context, addr string) (*Conn, error) {
+	c, err := e.DialUnchecked(ctx, addr)
+	if err != nil {
+		return nil, err
+	}
+	defer c.CloseOnDone(ctx)()
+	if err := e.Pin.Check(c); err != nil {
+		_ = c.Close()
+		return nil, err
+	}
+	return c, nil
+}
+
+// DialUnchecked is like Dial, but leaves Pin.Check to the caller. It does call Pin.Verify.
+func (e Endpoint) DialUnchecked(ctx context.Context, addr string) (*Conn, error) {
 	dialCtx, cancel := context.WithTimeout(ctx, DialTimeout)
 	defer cancel()
 	raw, err := e.dialWith(dialCtx, addr, e.TLS)
@@ -106,13 +120,12 @@ func (e Endpoint) Dial(ctx context.Context, addr string) (*Conn, error) {
 		return nil, err
 	}
 	c := NewConn(raw)
-	c.mayNeedTLS = e.TLS == nil
+	c.mayNeedTLS, c.dialed = e.TLS == nil, addr
 	defer c.CloseOnDone(ctx)()
-	if err := (Access{User: e.User, Password: e.Password, Source: e.Source}).Login(c); err != nil {
-		_ = c.Close()
-		return nil, err
+	if err = e.Pin.Verify(ctx, c); err == nil {
+		err = Access{User: e.User, Password: e.Password, Source: e.Source}.Login(c)
 	}
-	if err := e.Pin.Check(c); err != nil {
+	if err != nil {
 		_ = c.Close()
 		return nil, err
 	}

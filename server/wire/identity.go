@@ -26,9 +26,9 @@ func IdentityOf(info map[string]string) Identity {
 	return Identity{ClusterID: info["cluster_group_id"], Slots: slots, Alone: info["cluster_known_nodes"] == "1"}
 }
 
-// identify needs the permission for either CLUSTER INFO or CLUSTER SLOTS. It omits the nodes if the
-// cluster's ID equals known.
-func (c *Conn) identify(known string) (id Identity, err error) {
+// identify is for servers without CAIRN.IDENTIFY. It needs the permission for either CLUSTER INFO
+// or CLUSTER SLOTS. It omits the nodes if the cluster's ID is known.
+func (c *Conn) identify(known func(Identity) bool) (id Identity, err error) {
 	infoErr := c.infoDenied
 	if infoErr == nil {
 		v, err := c.Do("CLUSTER", "INFO")
@@ -39,7 +39,7 @@ func (c *Conn) identify(known string) (id Identity, err error) {
 			c.infoDenied = infoErr
 		}
 		id = IdentityOf(Fields(v.Text))
-		if id.Standalone = v.clusterDisabled(); id.Standalone || known != "" && id.ClusterID == known {
+		if id.Standalone = v.clusterDisabled(); id.Standalone || known(id) {
 			return id, nil
 		}
 	}

@@ -20,7 +20,7 @@ import (
 //	<id> <ip>:<port>@<busport>,<hostname>,shard-id=<id> <flags> <primary|-> 0 0 <epoch>
 //	    connected <slots>
 //	vars currentEpoch <n> lastVoteEpoch <n> [logEpoch <n>] [leaving <ranges>] [dropped 1] [lost 1]
-//	    [quarantined 1] [boot <id>] [marksEpoch <n>] [peerFormat <n>]
+//	    [quarantined 1] [boot <id>] [marksEpoch <n>] [peerFormat <n>] [peersIdentify 1]
 //	    [tracked 1] [behind 1] [minOffset <n> minOffsetEpoch <n> minLogEpoch <n>]
 //	    [logTerm <replication ID>] [missingEpoch <n>]
 //
@@ -30,6 +30,7 @@ import (
 // this node (CLUSTER FORGET). See data_loss.go for lost, quarantine.go for quarantined, and
 // unclean_restart.go for boot and tracked. peerFormat is the newest data format that all
 // other nodes are known to read, which a node that is down cannot report again after a restart.
+// Likewise, peersIdentify means that all of them support CAIRN.IDENTIFY.
 // See currency.go for behind and the minimum offset, and data_loss.go for the last two.
 //
 // Later SETSLOT marks may be appended after the vars line, one per line, each optionally followed
@@ -107,8 +108,21 @@ func (t *Table) Conf() []byte {
 	if format := t.peerFormat(); format > 1 {
 		fmt.Fprintf(&b, " peerFormat %d", format)
 	}
+	if t.peersIdentify() {
+		b.WriteString(" peersIdentify 1")
+	}
 	b.WriteByte('\n')
 	return b.Bytes()
+}
+
+// peersIdentify reports whether there are other nodes, and all of them support CAIRN.IDENTIFY.
+func (t *Table) peersIdentify() bool {
+	for id, p := range t.peers {
+		if id != t.self && !p.Identifies {
+			return false
+		}
+	}
+	return len(t.peers) > 1
 }
 
 // peerFormat returns the lowest MaxFormat of the other nodes, or 0 if there are none.
@@ -153,6 +167,7 @@ type Saved struct {
 	migrating, importing map[uint16]slotmap.NodeID
 	marksEpoch           uint64
 	peerFormat           uint64
+	peersIdentify        bool
 	complete             bool // the vars line has been read; marks may follow
 }
 
@@ -255,7 +270,10 @@ func (s *Saved) vars(words []string) (err error) {
 		"minOffset": &s.minOffset.offset, "minOffsetEpoch": &s.minOffset.epoch, "minLogEpoch": &s.minOffset.logEpoch,
 		"missingEpoch": &s.missingEpoch, "peerFormat": &s.peerFormat,
 	}
-	flags := map[string]*bool{"tracked": &s.tracked, "behind": &s.behind, "quarantined": &s.quarantined, "dropped": &s.dropped, "lost": &s.lost}
+	flags := map[string]*bool{
+		"tracked": &s.tracked, "behind": &s.behind, "quarantined": &s.quarantined, "dropped": &s.dropped, "lost": &s.lost,
+		"peersIdentify": &s.peersIdentify,
+	}
 	for i := 0; i+1 < len(words); i += 2 {
 		switch name, value := words[i], words[i+1]; {
 		case numbers[name] != nil:

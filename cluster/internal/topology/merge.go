@@ -84,9 +84,12 @@ func (t *Table) accept(r *Record, now int64) bool {
 		p = &peer{created: now, liveness: newLiveness(now)}
 		t.peers[r.ID] = p
 	} else if p.Version >= r.Version {
-		return false
+		restored := r.Identifies && !p.Identifies && p.sameProcess(r)
+		p.Identifies = p.Identifies || restored
+		return restored
 	}
-	p.Record = *r
+	identifies := r.Identifies || p.Identifies && p.sameProcess(r)
+	p.Record, p.Identifies = *r, identifies
 	p.raiseSynced()
 	t.recordReports(p, now)
 	return true

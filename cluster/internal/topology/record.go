@@ -66,6 +66,9 @@ type Record struct {
 	Tracking
 	// HostLabel is cluster-host-label, or empty.
 	HostLabel string
+	// Identifies is set if the node supports CAIRN.IDENTIFY. Release 1.0.0-rc.1 does not, and drops
+	// the field when it forwards a record.
+	Identifies bool
 	// storageChanges and hostLabelChanges are only forwarded. Release 1.0.0-rc.1 sets them, and
 	// ignores a change of Storage or HostLabel if the count has decreased.
 	storageChanges, hostLabelChanges uint64
@@ -73,6 +76,9 @@ type Record struct {
 
 // machine identifies the host that the node runs on.
 func (r *Record) machine() string { return cmp.Or(r.HostLabel, r.IP) }
+
+// sameProcess reports whether one process has created both records.
+func (r *Record) sameProcess(other *Record) bool { return r.Nonce != 0 && r.Nonce == other.Nonce }
 
 // BusAddr returns the node's bus address.
 func (r *Record) BusAddr() string { return net.JoinHostPort(r.IP, strconv.Itoa(r.BusPort)) }
@@ -124,6 +130,9 @@ const (
 	flagFinal
 )
 
+// Capability flags, which must not change either.
+const flagIdentifies byte = 1
+
 // AppendState appends the encoding that DecodeState reads. Nodes of adjacent releases must
 // interoperate, so fields may only be added, at the end of a record. A node drops the fields that
 // it does not know when it forwards a record.
@@ -134,7 +143,7 @@ const (
 //	        primary(20) offset(uvarint) group(20) generation(uvarint) flags(1) tlsport(uvarint)
 //	        joined(uvarint) zone(string) maxformat(1) storage(1) storagechanges(uvarint)
 //	        tracking(1) minoffset(uvarint) minlogepoch(uvarint)
-//	        hostlabel(string) hostlabelchanges(uvarint)
+//	        hostlabel(string) hostlabelchanges(uvarint) [capabilities(1)]
 //	string: length(uvarint) bytes
 func AppendState(b []byte, s *State) []byte {
 	b = append(b, stateFormat)
@@ -197,7 +206,14 @@ func AppendRecord(b []byte, r *Record) []byte {
 	b = append(b, r.MaxFormat, byte(r.Storage))
 	b = binary.AppendUvarint(b, r.storageChanges)
 	b = appendTracking(b, r.Tracking)
-	return appendHostLabel(b, r)
+	return appendCapabilities(appendHostLabel(b, r), r)
+}
+
+func appendCapabilities(b []byte, r *Record) []byte {
+	if r.Identifies {
+		return append(b, flagIdentifies)
+	}
+	return b
 }
 
 func appendHostLabel(b []byte, r *Record) []byte {
@@ -341,5 +357,6 @@ func (d *decoder) record() (r Record) {
 	if d.Len() > 0 {
 		r.HostLabel, r.hostLabelChanges = d.name(), d.Uvarint()
 	}
+	r.Identifies = d.Len() > 0 && d.Byte()&flagIdentifies != 0
 	return r
 }

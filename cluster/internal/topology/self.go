@@ -37,7 +37,7 @@ func Restore(was *Saved, p Process, set Settings, now int64) (t *Table, last Rec
 		last.Shard = slotmap.NewNodeID()
 	}
 	self := last
-	self.Nonce, self.MaxFormat = p.Nonce, engine.MaxFormat
+	self.Nonce, self.MaxFormat, self.Identifies = p.Nonce, engine.MaxFormat, true
 	// Versions start from the clock. If the clock went backward, acceptOwn corrects the version.
 	self.Version = uint64(now)
 	t = New(self, set, now)
@@ -50,7 +50,7 @@ func Restore(was *Saved, p Process, set Settings, now int64) (t *Table, last Rec
 		t.behind, t.minOffset = was.behind, was.minOffset
 		for _, r := range was.records {
 			if r.ID != was.self {
-				r.MaxFormat = uint8(min(was.peerFormat, engine.MaxFormat))
+				r.MaxFormat, r.Identifies = uint8(min(was.peerFormat, engine.MaxFormat)), was.peersIdentify
 				t.peers[r.ID] = &peer{Record: r, created: now, stored: true, liveness: newLiveness(now)}
 			}
 		}

@@ -67,7 +67,7 @@ func (t *Table) Nodes() []*Node {
 			ShardID: t.shardID(p), Epoch: t.epochOf(p), Primary: t.PrimaryOf(id), Offset: p.Offset, Created: p.created,
 			Myself: id == t.self, Fail: p.failed, Suspected: (p.suspected || p.connRefused) && !p.failed, Connected: p.gossipAlive || id == t.self,
 			PongReceived: p.lastAnswer, NoFailover: p.NoFailover, Unlinked: p.Unlinked, Unsynced: p.Unsynced,
-			MaxFormat: max(1, int(p.MaxFormat)), Storage: p.Storage.known(), oldRelease: p.oldRelease(),
+			MaxFormat: max(1, int(p.MaxFormat)), Storage: p.Storage.known(), oldRelease: p.oldRelease(), Identifies: p.Identifies,
 		}
 		if !n.Connected {
 			n.PingSent = p.silentSince

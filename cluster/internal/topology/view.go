@@ -56,6 +56,8 @@ type Node struct {
 	Created int64
 	// MaxFormat is the newest data format that the node is known to read.
 	MaxFormat int
+	// Identifies is set if the node is known to support CAIRN.IDENTIFY.
+	Identifies bool
 	// Storage is the last reported health of the node's storage.
 	Storage Storage
 

@@ -59,10 +59,11 @@ func TestLoginWithStaleAddresses(t *testing.T) {
 }
 
 // TestUnverifiableUser checks that no request reaches a cluster node whose identity the user may
-// not read, whether or not the console has seen its cluster yet.
+// not read, whether or not the console has seen its cluster yet. Like release 1.0.0-rc.1, the node
+// lacks CAIRN.IDENTIFY.
 func TestUnverifiableUser(t *testing.T) {
 	testnode.Parallel(t)
-	node := startCluster(t, 1)[0]
+	node := testnode.StartCluster(t, 1, "--rename-command", "cairn.identify", "renamed")[0]
 	root := openConsole(t, Options{Open: true}, node.Addr())
 	root.expect("ACL SETUSER ada on >secret ~* +@all -cluster", "OK")
 	v := openConsole(t, Options{}, node.Addr())

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/cairndb/cairn/server/resp"
+	"github.com/cairndb/cairn/server/wire"
 )
 
 // handshake gives a new or reused link the session's settings. If the node rejects them, it returns
@@ -20,7 +21,7 @@ func (s *session) handshake(l *link) error {
 	case err != nil:
 		return err
 	case rejection == resp.ErrMaxClients:
-		return replyError(rejection + " on node " + l.addr)
+		return errNodeFull(l.addr)
 	}
 	if !reused {
 		if err := s.cluster.verifyLink(s.ctx, l); err != nil {
@@ -42,6 +43,21 @@ func (s *session) handshake(l *link) error {
 	}
 	s.stats.rejectedClients.Add(1)
 	return s.denied
+}
+
+func errNodeFull(addr string) error { return replyError(resp.ErrMaxClients + " on node " + addr) }
+
+// dialError treats a node's rejection of a new connection as handshake does.
+func (s *session) dialError(addr string, err error) error {
+	switch rejection, ok := errors.AsType[wire.ReplyError](err); {
+	case !ok:
+		return err
+	case rejection == resp.ErrMaxClients:
+		return errNodeFull(addr)
+	default:
+		s.stats.rejectedClients.Add(1)
+		return s.deny(replyError(rejection))
+	}
 }
 
 // greet resets a link, and reports whether the node's default user needs no password.

@@ -252,7 +252,7 @@ func (n *fakeNode) answer(request string) string {
 	case reply == hang && len(n.requests) >= len(n.replies):
 	case strings.HasPrefix(request, "CAIRN.PROXY") && !n.tooOld.Load():
 		return "+OPEN process"
-	case strings.HasPrefix(request, "CAIRN.PROXY"):
+	case strings.HasPrefix(request, "CAIRN.PROXY"), strings.HasPrefix(request, "CAIRN.IDENTIFY"):
 		return "-ERR unknown command"
 	case request == "HELLO" || request == "UNWATCH" || request == "CLUSTER INFO":
 		return "+OK"

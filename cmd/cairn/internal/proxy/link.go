@@ -224,7 +224,7 @@ func (s *session) dial(addr string) (*link, error) {
 	conn, err := s.o.Access.Dial(ctx, addr)
 	if err != nil {
 		s.budget.give(size)
-		return nil, err
+		return nil, s.dialError(addr, err)
 	}
 	resetOnClose(conn.Conn)
 	l := &link{addr: addr, conn: conn.Conn, in: bufio.NewReaderSize(conn.Conn, linkBuffer), opened: clock()}

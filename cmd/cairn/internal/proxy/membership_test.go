@@ -123,10 +123,8 @@ func TestOutdatedOwnPassword(t *testing.T) {
 
 			other.play("SET a theirs => OK; CONFIG SET requirepass new => OK; ACL SETUSER limited on >l ~* +del => OK")
 			reached.Store(theirs)
-			connect(t, p.addr).play("AUTH new => OK; DEL a => -CLUSTERDOWN ...another cluster...")
-			if !c.standalone {
-				connect(t, p.addr).play("AUTH limited l => OK; DEL a => -CLUSTERDOWN ...own account...")
-			}
+			connect(t, p.addr).play("AUTH new => -CLUSTERDOWN ...another cluster...")
+			connect(t, p.addr).play("AUTH limited l => -CLUSTERDOWN ...another cluster...")
 			other.play("GET a => theirs")
 		})
 	}

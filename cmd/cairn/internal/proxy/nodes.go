@@ -145,7 +145,7 @@ func (n *node) call(ctx context.Context, access wire.Access, fn func(*wire.Conn)
 	fresh := n.control == nil
 	if fresh {
 		if n.control, err = access.Dial(ctx, n.addr); err != nil {
-			return false, err
+			return wire.IsReply(err, ""), err
 		}
 	}
 	stop := n.control.CloseOnDone(ctx)

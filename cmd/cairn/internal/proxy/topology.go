@@ -135,10 +135,12 @@ func (c *cluster) run(ctx context.Context) {
 // so this would otherwise show only in the next failover.
 func (c *cluster) watchAccount(ctx context.Context) {
 	a := c.o.Access
-	a.Pin = nil // the check could add a denial to the node's ACL log each time
 	for a.Password != "" && wake.Sleep(ctx, time.Minute) == nil {
 		addr := c.view.Load().owner(0)
-		conn, err := a.Endpoint(addr).Dial(ctx, addr)
+		// Endpoint.Dial could add a denial of CLUSTER INFO to the node's ACL log each time.
+		dialCtx, cancel := context.WithTimeout(ctx, time.Minute)
+		conn, err := remote.Login(a)(dialCtx, addr)
+		cancel()
 		if err == nil {
 			_ = conn.Close()
 		} else if wire.IsReply(err, "WRONGPASS") {

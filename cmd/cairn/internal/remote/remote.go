@@ -14,8 +14,12 @@ import (
 // A Dialer connects to a node, like wire.Endpoint.Dial. The connection outlives ctx.
 type Dialer func(ctx context.Context, addr string) (*wire.Conn, error)
 
-// Login returns a Dialer that authenticates as the user of a. The caller must apply a.Pin.
+// Login returns a Dialer that authenticates as the user of a. The caller must check the node with
+// a.Pin afterwards.
 func Login(a wire.Access) Dialer {
+	if !a.HasPassword() { // without a secret to protect, an empty node at any address can be queried
+		a.Pin = nil
+	}
 	return Prepared(a.Dial, a.Login)
 }
 

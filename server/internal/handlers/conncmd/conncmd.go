@@ -10,5 +10,5 @@ import (
 
 // Commands returns the rows of the family. The caller must not modify them.
 func Commands() []*command.Command {
-	return slices.Concat(auditCommands, clientCommands, connectionCommands, proxyCommands, replayCommands)
+	return slices.Concat(auditCommands, clientCommands, connectionCommands, identifyCommands, proxyCommands, replayCommands)
 }

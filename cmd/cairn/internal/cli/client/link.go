@@ -102,14 +102,15 @@ func (c *Client) dial(ctx context.Context, e wire.Endpoint, addr string) (conn *
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, timeout, fmt.Errorf("no answer within %v", timeout))
 	defer cancel()
-	e.Pin = nil // prepare applies it after the login
-	if settings.ownLogin {
+	pin.ExpectEmpty(c.opts.Endpoint.Addr) // the user may reset that node
+	if e.Pin = pin; settings.ownLogin {
 		e.User, e.Password, e.Source = "", "", nil
 	}
-	conn, err = remote.Prepared(e.Dial, func(conn *wire.Conn) error {
+	conn, err = remote.Prepared(e.DialUnchecked, func(conn *wire.Conn) error {
 		err := c.prepare(conn, settings.commands(), pin)
 		if needsLogin = wire.IsReply(err, "NOAUTH"); needsLogin {
-			return nil // the user's next command may be AUTH
+			// The user's next command may be AUTH, which every later connection repeats.
+			return exceptNoCluster(pin.Observe(conn))
 		}
 		return err
 	})(ctx, addr)
@@ -141,11 +142,18 @@ func (c *Client) prepare(conn *wire.Conn, setup [][]string, pin *wire.Pin) error
 			return err
 		}
 	}
-	// The user may lack the permission for CLUSTER, or may have just reset the node.
-	if err := pin.Check(conn); !wire.IsReply(err, "") && !errors.Is(err, wire.ErrNoCluster) {
-		return err
+	if err := pin.Check(conn); !wire.IsReply(err, "") { // the user may lack the permission for CLUSTER
+		return exceptNoCluster(err)
 	}
 	return nil
+}
+
+// exceptNoCluster ignores an empty node, which the user may have just reset.
+func exceptNoCluster(err error) error {
+	if errors.Is(err, wire.ErrNoCluster) {
+		return nil
+	}
+	return err
 }
 
 // isAlive consumes the input of an idle link. Anything but a push message means that it is closing.

@@ -172,6 +172,10 @@ func (a *Client) query(ctx context.Context, answer *NodeState) error {
 		if err == nil {
 			err = answer.admit(a.Access.Pin)
 		}
+		if err == nil && !answer.nonMember && a.Access.HasPassword() {
+			// The pin must follow an upgrade or downgrade. The answer is valid even if this fails.
+			_ = a.Access.Pin.Observe(conn.Conn)
+		}
 		if a.Pool.Put(conn, err == nil && !answer.nonMember); !stale {
 			return err
 		}

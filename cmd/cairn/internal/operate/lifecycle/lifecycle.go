@@ -278,6 +278,9 @@ func (o *Operator) client(a wire.Access) *admin.Client {
 
 // send sends a command to a node of the cluster.
 func (o *Operator) send(ctx context.Context, addr string, command ...string) error {
+	if command[0] == "CLUSTER" && command[1] == "RESET" { // the caller checks the result
+		o.Access.Pin.ExpectEmpty(addr)
+	}
 	if _, err := o.client(o.Access).Call(ctx, addr, command...); err != nil {
 		return fmt.Errorf("%s: %s: %w", addr, strings.Join(command[:2], " "), err)
 	}

@@ -80,6 +80,8 @@ func (o *Operator) describe(ctx context.Context, n NewNode) (*profile, error) {
 // describeNew queries a node that may not have the cluster's users yet, or may have received them
 // in an earlier run.
 func (o *Operator) describeNew(ctx context.Context, n NewNode) (*profile, error) {
+	n.Access.Pin.ExpectEmpty(n.Addr)
+	o.Access.Pin.ExpectEmpty(n.Addr)
 	anonymous := n.Access
 	anonymous.User, anonymous.Password = "", ""
 	for _, access := range []wire.Access{n.Access, o.Access, anonymous} {

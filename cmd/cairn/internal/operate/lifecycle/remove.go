@@ -24,6 +24,9 @@ type Removal struct {
 
 // Remove plans a removal.
 func (o *Operator) Remove(ctx context.Context, r Removal) (*Plan, error) {
+	for _, addr := range r.Nodes { // an earlier run may have reset them
+		o.Access.Pin.ExpectEmpty(addr)
+	}
 	v, err := o.begin(ctx)
 	// If an earlier run has removed the seed, another listed node may still be a member.
 	if errors.Is(err, errNoCluster) && o.includesSeed(ctx, r.Nodes) {

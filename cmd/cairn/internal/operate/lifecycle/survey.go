@@ -65,6 +65,10 @@ func (o *Operator) unpinnedClient() *admin.Client {
 // identify queries the node at a listed address. Any other node there counts as a failure.
 func (o *Operator) identify(ctx context.Context, g Goal, addr string) *admin.NodeState {
 	client := o.unpinnedClient()
+	if pin := o.Access.Pin; pin.Bound() { // a listed name can resolve to a reused address
+		pin.ExpectEmpty(addr)
+		client.Access.Pin = pin
+	}
 	client.Pool = &o.pool
 	n := client.Node(ctx, addr)
 	if n.RejectsLogin() { // a new node may not have the cluster's users yet
