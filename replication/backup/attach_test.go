@@ -43,7 +43,7 @@ func TestRetainedLogKeepsTheHold(t *testing.T) {
 	defer store.Close()
 	m := &Manager{
 		o: Options{Settings: func() Settings { return Settings{MaxHeld: limit} }}, log: slog.New(slog.DiscardHandler),
-		stateDir: newStateDir(n.o.FS, "data"),
+		stateDir: newStateDir(n.o.FS, "data"), ctx: t.Context(),
 	}
 	m.archive.init(m)
 	m.Adopt(store)
@@ -87,7 +87,7 @@ func TestFullDiskCostsArchivedLogFirst(t *testing.T) {
 		n.fatal(err)
 		defer store.Close()
 		disk.store.Store(store)
-		m := &Manager{log: slog.New(slog.DiscardHandler)}
+		m := &Manager{ctx: t.Context(), log: slog.New(slog.DiscardHandler)}
 		m.archive.init(m)
 		m.Adopt(store)
 		var recent uint64

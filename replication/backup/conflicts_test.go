@@ -139,7 +139,7 @@ func TestEmptyRestart(t *testing.T) {
 	old.stop()
 
 	fs := vfs.NewCrashableMem()
-	f := newStateDir(fs, "data")
+	f := emptyStateDir(t, fs)
 	old.fatal(f.write(lineFile, line))
 	empty := s.start(fs)
 	empty.write(1)
@@ -169,7 +169,7 @@ func TestNewNodeGetsOtherData(t *testing.T) {
 	s.start(blank.fs).stop()
 
 	fs := vfs.NewCrashableMem()
-	f := newStateDir(fs, "data")
+	f := emptyStateDir(t, fs)
 	blank.fatal(f.write(lineFile, line))
 	promoted := s.start(fs)
 	promoted.write(5)
@@ -184,7 +184,7 @@ func runAsReplica(fs vfs.FS) error {
 	if err != nil {
 		return err
 	}
-	m := &Manager{stateDir: newStateDir(fs, "data"), o: Options{Line: line, Store: func() *engine.Store { return nil }}}
+	m := &Manager{ctx: context.Background(), stateDir: newStateDir(fs, "data"), o: Options{Line: line, Store: func() *engine.Store { return nil }}}
 	m.archive.init(m)
 	return m.archive.round(context.Background())
 }

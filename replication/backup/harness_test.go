@@ -267,3 +267,12 @@ func (n *node) restoreSome(count int) {
 		restoreAndCompare(n.t, n.b, planFor(n.t, n.b, line, p), p)
 	}
 }
+
+// emptyStateDir creates a data directory that has no store.
+func emptyStateDir(t *testing.T, fs vfs.FS) stateDir {
+	t.Helper()
+	if err := fs.MkdirAll("data", 0o755); err != nil {
+		t.Fatal(err)
+	}
+	return newStateDir(fs, "data")
+}

@@ -84,7 +84,7 @@ func TestOwners(t *testing.T) {
 func TestOwnersSurviveOutage(t *testing.T) {
 	t.Parallel()
 	line, other := strings.Repeat("a", 40), strings.Repeat("b", 40)
-	b, f := buckettest.NewMemory(time.Now), newStateDir(vfs.NewMem(), "data")
+	b, f := buckettest.NewMemory(time.Now), emptyStateDir(t, vfs.NewMem())
 	moved := &repo.Map{Table: 4, Wall: 2000, Slots: map[string]string{line: "0-9"}}
 	role := Role{
 		Line: line, Node: line, Archives: true, Slots: "0-9", Maps: []*repo.Map{{Table: 3, Wall: 1000, Slots: map[string]string{line: "0-16383"}}, moved},
