@@ -62,7 +62,7 @@ func TestLogRepairLosesNothingSilently(t *testing.T) {
 	}
 }
 
-// purgeLogCut checks that a purge deletes a replica's cut only if it has no lost write, or on request.
+// purgeLogCut checks that a purge deletes a replica's cut with a lost write only on request.
 func purgeLogCut(t *testing.T, primary, replica *Node, hasLostWrite bool) {
 	t.Helper()
 	dir, id := path.Join(DataDir, "log-damaged-auto-1"), do(t, primary, "CAIRN.PURGE", "START")
