@@ -32,7 +32,7 @@ func (o *Operator) checkArchived(p *Plan, v *view, n *node) {
 // log that the backup lacks. If the storage is failing, Force abandons that log.
 func (o *Operator) forget(ctx context.Context, on, n *node) error {
 	err := o.send(ctx, on.state.Addr, "CLUSTER", "FORGET", n.ID)
-	if !isUnarchived(err) || !o.Force || n.fields["backup_last_error"] == "" {
+	if !isUnarchived(err) || !o.mayDiscardLog(n) {
 		return err
 	}
 	// The erasure may fail, or outlast the request. The node must be forgotten regardless, and
@@ -42,8 +42,16 @@ func (o *Operator) forget(ctx context.Context, on, n *node) error {
 			return err
 		}
 	}
-	o.Logf("Warning: discarded the unarchived log of %s, so point-in-time recovery has a gap: %s", n, n.fields["backup_last_error"])
+	o.reportDiscardedLog(n)
 	return o.send(ctx, on.state.Addr, "CLUSTER", "FORGET", n.ID)
+}
+
+// mayDiscardLog reports whether a node's unarchived log may be abandoned. If the storage is only
+// behind, waiting saves that log.
+func (o *Operator) mayDiscardLog(n *node) bool { return o.Force && n.fields["backup_last_error"] != "" }
+
+func (o *Operator) reportDiscardedLog(n *node) {
+	o.Logf("Warning: discarded the unarchived log of %s, so point-in-time recovery has a gap: %s", n, n.fields["backup_last_error"])
 }
 
 func isUnarchived(err error) bool {
@@ -54,10 +62,14 @@ func isUnarchived(err error) bool {
 // the backup lacks. CLUSTER FORGET cannot ask a node that has failed, and a hard reset does not
 // check. A soft reset does, and its other rejections concern the keys, which checkCopies covers.
 func (o *Operator) confirmArchived(ctx context.Context, n *node) error {
-	if o.Force || !n.backsUp() || n.state.Self().Primary != "" || len(n.state.Peers()) <= 1 {
+	if !n.backsUp() || n.state.Self().Primary != "" || len(n.state.Peers()) <= 1 {
 		return nil
 	}
 	err := o.send(ctx, n.state.Addr, "CLUSTER", "RESET", "SOFT")
+	if isUnarchived(err) && o.mayDiscardLog(n) {
+		o.reportDiscardedLog(n)
+		return nil
+	}
 	if isUnarchived(err) || !errors.As(err, new(wire.ReplyError)) {
 		return err
 	}

@@ -130,6 +130,7 @@ func (o *Operator) planForgotten(ctx context.Context, p *Plan, v *view, addr str
 	case state.Err == nil && o.planUnfinishedErasure(ctx, p, addr):
 	case o.wasRemoved(addr, v.ids()) && state.Err != nil:
 		p.note("%s has already been removed. It does not respond, so its erasure cannot be confirmed.", addr)
+		p.NotErased = append(p.NotErased, addr)
 	case o.wasRemoved(addr, v.ids()):
 		p.note("%s has already been removed.", addr)
 	case state.Err == nil && (len(state.Peers()) > 1 || len(state.Self().Slots) > 0): // serves other data

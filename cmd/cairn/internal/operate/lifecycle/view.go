@@ -113,6 +113,7 @@ func newView(answers []admin.NodeState) *view {
 		// A member's address may now belong to a new node, or even to another cluster.
 		related := slices.ContainsFunc(a.Peers(), func(p admin.Peer) bool { return seed.lists(p.ID) })
 		switch {
+		case errors.Is(a.Err, wire.ErrNoCluster): // an empty node, to which no password was sent
 		case a.Err != nil:
 			errs[a.Addr] = a.Err
 		case i == 0 || related && len(a.Peers()) > 1:
