@@ -26,8 +26,8 @@ type Conn struct {
 	mayNeedTLS bool
 	// infoDenied is the NOPERM reply to CLUSTER INFO. Asking again would flood the node's ACL log.
 	infoDenied error
-	// noProof is set if the server has rejected CAIRN.IDENTIFY.
-	noProof bool
+	// noProof is set if the server has rejected CAIRN.IDENTIFY, and describes its reply.
+	noProof error
 	// proof is the reply that Pin.Verify has received, until the check after the login uses it.
 	proof *Proof
 	// dialed is the address that Access.Dial or Endpoint.Dial was given.

@@ -98,7 +98,7 @@ func (p *Pin) Verify(ctx context.Context, c *Conn) error {
 		return fmt.Errorf("no reply from %s: %w", c.RemoteAddr(), context.Cause(ctx))
 	}
 	if err == nil {
-		err = p.verify(proof, c.dialed)
+		err = p.verify(proof, c)
 	}
 	if err == nil {
 		c.proof, err = proof, c.SetDeadline(time.Time{}) // the caller may use the socket directly
@@ -106,18 +106,18 @@ func (p *Pin) Verify(ctx context.Context, c *Conn) error {
 	return c.withAddr(err)
 }
 
-func (p *Pin) verify(proof *Proof, addr string) error {
+func (p *Pin) verify(proof *Proof, c *Conn) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if proof == nil {
 		if p.allIdentify {
-			return fmt.Errorf("%w: it does not support CAIRN.IDENTIFY, unlike all known members", ErrOtherCluster)
+			return fmt.Errorf("%w: it does not support CAIRN.IDENTIFY, unlike all known members (%w)", ErrOtherCluster, c.noProof)
 		}
 		return nil
 	}
 	err := p.compare(proof.Identity)
 	// A known ID is that of a member after CLUSTER RESET SOFT.
-	if errors.Is(err, ErrNoCluster) && (p.mayBeEmpty[addr] || p.nodes[proof.Nodes[0]]) {
+	if errors.Is(err, ErrNoCluster) && (p.mayBeEmpty[c.dialed] || p.nodes[proof.Nodes[0]]) {
 		return nil
 	}
 	return err

@@ -54,7 +54,7 @@ func (id Identity) hashed(nonce string) Identity {
 // requestProof returns a Proof with hashed IDs, or nil for a server without CAIRN.IDENTIFY: Redis,
 // a proxy, or release 1.0.0-rc.1.
 func (c *Conn) requestProof(nonce string) (*Proof, error) {
-	if c.noProof {
+	if c.noProof != nil {
 		return nil, nil
 	}
 	v, err := c.Do("CAIRN.IDENTIFY", nonce)
@@ -65,7 +65,8 @@ func (c *Conn) requestProof(nonce string) (*Proof, error) {
 		return nil, v.Err()
 	}
 	fields := Fields(v.Text)
-	if c.noProof = v.IsError() || fields["mode"] == ""; c.noProof {
+	if v.IsError() || fields["mode"] == "" {
+		c.noProof = fmt.Errorf("its reply is %.100q", v.Text)
 		return nil, nil
 	}
 	p := &Proof{AllIdentify: fields["all_identify"] == "true", NeedsLogin: fields["needs_login"] == "true"}
