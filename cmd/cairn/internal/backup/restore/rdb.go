@@ -79,7 +79,6 @@ func (j *Job) writeRDB(ctx context.Context, format rdb.Format) (w rdb.FileStats,
 		return w, err
 	}
 	part := j.export + ".part"
-	_ = os.Remove(part) // a leftover would keep its mode
 	file, err := os.Create(part)
 	if err != nil {
 		return w, err
@@ -89,6 +88,9 @@ func (j *Job) writeRDB(ctx context.Context, format rdb.Format) (w rdb.FileStats,
 			_ = os.Remove(part)
 		}
 	}()
+	if err = fsutil.Restrict(file); err != nil { // a leftover keeps its mode
+		return w, errors.Join(err, file.Close())
+	}
 	counted := &countedFile{File: file}
 	stopBar := progress.NewBar(j.req.Stderr, "writing "+filepath.Base(j.export), "MiB", 0).Follow(&counted.written)
 	buffered := bufio.NewWriterSize(counted, 1<<20)
