@@ -59,8 +59,7 @@ func TestBackupOfOneNode(t *testing.T) {
 	if err := testnode.WaitClusterOK(nodes, 30*time.Second); err != nil {
 		t.Fatal(err)
 	}
-	cairn(t, 1, "cluster", "rebalance", nodes[0].Addr(), "--yes") // the new shard makes no backups
-	cairn(t, 0, "cluster", "rebalance", nodes[0].Addr(), "--yes", "--force")
+	cairn(t, 0, "cluster", "rebalance", nodes[0].Addr(), "--yes")
 	together := write("together")
 	backedUp(nodes[0])
 	backedUp(nodes[1])
