@@ -24,7 +24,7 @@ type attemptState struct {
 const maxFetcherAttempts = 32
 
 // RecordReady is like Ready, but disregards the sub-keys. For the server.
-func (t *Txn) RecordReady(k Key) bool { return t.peek(k) || t.readyUncached(k.Slot) }
+func (t *Txn) RecordReady(k Key) bool { return t.peek(k) || t.readyUncached(k.Slot, NeedValue) }
 
 // CheapToRollBack reports whether a rollback of writes to these slots would evict no derived value.
 // For the server.

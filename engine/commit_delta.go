@@ -73,15 +73,15 @@ func (t *Txn) noteLargeRead(slot uint16) {
 }
 
 // readOnce is like read, but keeps a large value that the transaction may go on to change.
-func (t *Txn) readOnce(slot uint16, hash uint64, key []byte) ([]byte, error) {
+func (t *Txn) readOnce(slot uint16, hash uint64, key []byte, skip keys.Skip) ([]byte, keys.Summary, error) {
 	if value := t.keptBase(slot, hash, key); value != nil {
-		return t.arena.Copy(value), nil
+		return t.arena.Copy(value), keys.Summary{}, nil
 	}
-	value, err := t.read(slot, hash, key)
+	value, skipped, err := t.read(slot, hash, key, skip)
 	if len(value) >= delta.MinValue {
 		t.keepBase(slot, hash, key, value)
 	}
-	return value, err
+	return value, skipped, err
 }
 
 func (t *Txn) keptBase(slot uint16, hash uint64, key []byte) []byte {

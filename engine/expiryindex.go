@@ -25,7 +25,7 @@ type expiries struct {
 	off       atomic.Bool
 	suspended atomic.Bool  // see SuspendExpiry
 	paused    atomic.Int64 // deletion is paused until this time, in unix milliseconds
-	// postponed is set once a read error has made an entry of earliest later than its slot's keys.
+	// postponed is set once a read error has made an entry of earliest too late, or unknown.
 	postponed atomic.Bool
 }
 

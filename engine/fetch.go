@@ -135,16 +135,19 @@ func (f *Fetcher) Backlog() int { return f.backlog + f.inFlight + f.sharing }
 // Fetch adds the record of k to a group, unless it needs no read or its slot is locked by another
 // transaction. It takes the slot's read lock, which EndCommand releases. Submit starts the reads.
 // For the server.
-func (t *Txn) Fetch(f *Fetcher, g *FetchGroup, k Key) {
+func (t *Txn) Fetch(f *Fetcher, g *FetchGroup, k Key) { t.FetchFor(f, g, k, NeedValue) }
+
+// FetchFor is like Fetch, but fetches only a summary if that meets the need. For the server.
+func (t *Txn) FetchFor(f *Fetcher, g *FetchGroup, k Key, need Need) {
 	if t.s.tables == nil || len(k.Name) > maxFetchKey || !t.TryLock(k.Slot, false) {
 		return
 	}
 	t.keyBuf = keys.AppendMeta(t.keyBuf[:0], k.Slot, k.DB, k.Name)
-	f.start(t.s, g, k.Slot, t.keyBuf, false)
+	f.start(t.s, g, k.Slot, t.keyBuf, t.skipFor(k.Slot, need), false)
 }
 
 // start begins a fetch under the slot's lock.
-func (f *Fetcher) start(s *Store, g *FetchGroup, slot uint16, key []byte, locked bool) {
+func (f *Fetcher) start(s *Store, g *FetchGroup, slot uint16, key []byte, skip keys.Skip, locked bool) {
 	hash, saved := writeset.Hash(key), s.records.SavedRound(slot)
 	if s.slots[slot].importing != nil || s.records.Has(hash, key) {
 		return
@@ -157,11 +160,12 @@ func (f *Fetcher) start(s *Store, g *FetchGroup, slot uint16, key []byte, locked
 		f.spare--
 	}
 	x.key = append(x.key[:0], key...)
-	if x.Start(s.tables, x.key) != tables.NeedsRead {
+	if x.Start(s.tables, x.key) != tables.NeedsRead || s.cachedSummary(key, skip).Len > 0 {
 		f.release(x)
 		return
 	}
 	x.store, x.group, x.hash, x.slot, x.saved, x.locked, x.waited = s, g, hash, slot, saved, locked, false
+	x.Skip = skip
 	x.Keep = locked // more sub-keys may follow than can be in flight
 	g.pending++
 	f.backlog++
@@ -333,6 +337,10 @@ func (f *Fetcher) settle(x *fetch, status tables.Status) {
 		if !x.fill(x.Value) {
 			x.Retain(&f.decoder)
 		}
+	case tables.Skipped:
+		if x.Retain(&f.decoder); keys.Kind(x.key[2]) == keys.KindMeta {
+			x.store.records.FillSummary(x.key, x.Summary, x.saved)
+		}
 	}
 	x.store.reads.count(x.waited)
 	if x.group.pending--; x.group.pending == 0 {
@@ -383,6 +391,11 @@ func (t *Txn) CachedCollection(k Key) (*Record, bool) {
 // SubReady reports whether GetSub can answer without disk I/O. The slot's lock must be held.
 // For the server.
 func (t *Txn) SubReady(slot uint16, id uint64, sub []byte) bool {
+	return t.SubReadySkipping(slot, id, sub, keys.SkipNone)
+}
+
+// SubReadySkipping is like SubReady, for GetSubSkipping. For the server.
+func (t *Txn) SubReadySkipping(slot uint16, id uint64, sub []byte, skip keys.Skip) bool {
 	if t.subInMemory(slot, id, sub) || t.s.records.Has(writeset.Hash(t.keyBuf), t.keyBuf) {
 		return true
 	}
@@ -391,20 +404,26 @@ func (t *Txn) SubReady(slot uint16, id uint64, sub []byte) bool {
 	}
 	l := &t.tableLookup
 	defer l.Reset()
+	l.Skip = skip
 	status := l.Start(t.s.tables, t.keyBuf)
 	if status == tables.NeedsRead {
 		status = t.tableReader().Advance(l)
 	}
 	// The status Unflushed does not rule out a disk read, because after a range deletion all
 	// sub-keys of the slot have that status.
-	return status == tables.Absent || status == tables.Found
+	return status == tables.Absent || status == tables.Found || status == tables.Skipped
 }
 
 // FetchSub adds a sub-key to a group, unless it needs no read. The slot's lock must be held, but
 // need not be while the read is in flight. For the server.
 func (t *Txn) FetchSub(f *Fetcher, g *FetchGroup, slot uint16, id uint64, sub []byte) {
+	t.FetchSubSkipping(f, g, slot, id, sub, keys.SkipNone)
+}
+
+// FetchSubSkipping is like FetchSub, for GetSubSkipping. For the server.
+func (t *Txn) FetchSubSkipping(f *Fetcher, g *FetchGroup, slot uint16, id uint64, sub []byte, skip keys.Skip) {
 	if len(sub) <= maxFetchKey && !t.subInMemory(slot, id, sub) && t.s.searchesTables(t.keyBuf) {
-		f.start(t.s, g, slot, t.keyBuf, false)
+		f.start(t.s, g, slot, t.keyBuf, skip, false)
 	}
 }
 

@@ -18,12 +18,16 @@ type memo struct {
 	key     []byte
 	written []byte // copy of key in the arena, once the record has been written
 	hash    uint64
-	stored  []byte // nil if there is no record
+	stored  []byte       // nil if there is no record, or if it was skipped
+	skipped keys.Summary // zero unless the record is separated and was not read
 	decoded bool
 	rec     Record // decoded form of stored, if decoded is set
 }
 
 func (m *memo) is(k Key) bool { return m.ok && keys.IsMeta(m.key, k.Slot, k.DB, k.Name) }
+
+// holds reports whether the memo has the record of k, and not only its summary.
+func (m *memo) holds(k Key) bool { return m.skipped.Len == 0 && m.is(k) }
 
 // record returns the record, even if it has expired, or nil. It is valid until the next lookup or
 // write.
@@ -58,6 +62,13 @@ func (t *Txn) remember(hash uint64, stored []byte) {
 	m := &t.memo
 	t.keyBuf, m.key = m.key, t.keyBuf
 	m.ok, m.written, m.hash, m.stored, m.decoded = true, nil, hash, stored, false
+	m.skipped = keys.Summary{}
+}
+
+// rememberSummary is like remember, for a record that was skipped.
+func (t *Txn) rememberSummary(hash uint64, s keys.Summary) {
+	t.remember(hash, nil)
+	t.memo.skipped = s
 }
 
 // seek returns the record of k, even if it has expired, or nil. See memo.record.
@@ -78,22 +89,30 @@ func (t *Txn) isStale() bool {
 }
 
 // seekStored loads k into the memo.
-func (t *Txn) seekStored(k Key) error {
-	if t.memo.is(k) {
+func (t *Txn) seekStored(k Key) error { return t.seekFor(k, NeedValue) }
+
+// seekFor is like seekStored, but loads only a summary if that meets the need.
+func (t *Txn) seekFor(k Key, need Need) error {
+	if m := &t.memo; m.is(k) && (m.skipped.Len == 0 || t.skipFor(k.Slot, need).Has(m.skipped)) {
 		return nil
 	}
 	t.keyBuf = keys.AppendMeta(t.keyBuf[:0], k.Slot, k.DB, k.Name)
 	hash := writeset.Hash(t.keyBuf)
-	stored, err := t.lookup(k.Slot, hash, t.keyBuf)
+	stored, known, err := t.lookup(k.Slot, hash, t.keyBuf)
+	var skipped keys.Summary
+	if err == nil && !known {
+		stored, skipped, err = t.readOnce(k.Slot, hash, t.keyBuf, t.skipFor(k.Slot, need))
+	}
 	if err == nil {
 		t.remember(hash, stored)
+		t.memo.skipped = skipped
 	}
 	return err
 }
 
 // peek is like seekStored, but checks only memory. It reports whether the memo was loaded.
 func (t *Txn) peek(k Key) bool {
-	if t.memo.is(k) {
+	if t.memo.holds(k) {
 		return true
 	}
 	t.keyBuf = keys.AppendMeta(t.keyBuf[:0], k.Slot, k.DB, k.Name)
@@ -113,37 +132,36 @@ func (t *Txn) peek(k Key) bool {
 	return known
 }
 
-// lookup returns the stored record of a meta key, nil if it is absent.
-func (t *Txn) lookup(slot uint16, hash uint64, key []byte) ([]byte, error) {
+// lookup returns the stored record of a meta key, nil if it is absent. known is false if it must be
+// read from disk.
+func (t *Txn) lookup(slot uint16, hash uint64, key []byte) (rec []byte, known bool, err error) {
 	if t.detached {
-		return nil, errDetached
+		return nil, false, errDetached
 	}
 	if err := t.lockForRead(slot); err != nil {
-		return nil, err
+		return nil, false, err
 	}
 	if i := t.set.Find(hash, key); i >= 0 {
 		if o := &t.set.Ops()[i]; o.Kind == writeset.OpSet && i >= t.set.Start() {
-			return o.Val, nil
+			return o.Val, true, nil
 		}
-		return nil, nil
+		return nil, true, nil
 	}
 	if t.set.Flushed() {
-		return nil, nil
+		return nil, true, nil
 	}
 	if t.readsImport(slot) {
-		return t.s.db.GetCopy(key)
+		rec, err = t.s.db.GetCopy(key)
+		return rec, true, err
 	}
 	if rec := t.s.stale.Placeholder(key); rec != nil {
-		return rec, nil
+		return rec, true, nil
 	}
 	if rec, ok := t.s.records.Get(&t.arena, hash, key); ok {
-		return rec, nil
+		return rec, true, nil
 	}
 	t.uncached = true
-	if t.s.slots[slot].importing != nil || t.s.records.Absent(slot, t.s.counters.KeysLocked(slot), hash, key) {
-		return nil, nil
-	}
-	return t.readOnce(slot, hash, key)
+	return nil, t.s.slots[slot].importing != nil || t.s.records.Absent(slot, t.s.counters.KeysLocked(slot), hash, key), nil
 }
 
 // Prefetch loads into the CPU cache the memory that commands on these keys will access, so that

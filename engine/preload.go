@@ -19,24 +19,27 @@ const MaxPreload = 4096
 // Preload reads the records of the keys into the record cache in one batch, and returns when they
 // are cached. It skips locked slots, and affects only the latency of later reads. The caller must
 // hold no lock.
-func (s *Store) Preload(list []Key) {
+func (s *Store) Preload(list []Key) { s.PreloadFor(list, func(int) Need { return NeedValue }) }
+
+// PreloadFor is like Preload, but reads only the summary of key i if that meets need(i).
+func (s *Store) PreloadFor(list []Key, need func(i int) Need) {
 	t := s.borrowTxn()
 	defer s.embedded.Put(t)
 	list = list[:min(len(list), MaxPreload)]
 	if len(list) > 0 {
 		s.withFetcher(func(f *Fetcher, g *FetchGroup) {
 			defer t.Discard()
-			for _, k := range list {
-				t.Fetch(f, g, k)
+			for i, k := range list {
+				t.FetchFor(f, g, k, need(i))
 				t.EndCommand()
 			}
 		})
 	}
 	// Records that could not be fetched are read under their slot's lock, one at a time.
-	for _, k := range list {
+	for i, k := range list {
 		t.keyBuf = keys.AppendMeta(t.keyBuf[:0], k.Slot, k.DB, k.Name)
 		if !s.records.Has(writeset.Hash(t.keyBuf), t.keyBuf) && t.TryLock(k.Slot, false) {
-			_ = t.seekStored(k) // a later read returns the error
+			_ = t.seekFor(k, need(i)) // a later read returns the error
 		}
 		t.Discard()
 	}
@@ -46,6 +49,11 @@ func (s *Store) Preload(list []Key) {
 // disk while it holds the slot's lock. Blocks are immutable, so this takes no lock. sub returns the
 // sub-key for the cached record of k, or nil. For the server.
 func (s *Store) PreloadElement(k Key, sub func(*Record) []byte) {
+	s.PreloadElementSkipping(k, func(_ *Txn, r *Record) ([]byte, keys.Skip) { return sub(r), keys.SkipNone })
+}
+
+// PreloadElementSkipping is like PreloadElement, for GetSubSkipping. For the server.
+func (s *Store) PreloadElementSkipping(k Key, sub func(*Txn, *Record) ([]byte, keys.Skip)) {
 	if !s.exceedsBlockCache() {
 		return
 	}
@@ -56,9 +64,9 @@ func (s *Store) PreloadElement(k Key, sub func(*Record) []byte) {
 	if !ok || s.records.Trees().Resident(subtree.ValueID{Slot: k.Slot, ID: r.ID}) {
 		return
 	}
-	name := sub(r)
+	name, skip := sub(t, r)
 	t.keyBuf = keys.AppendSub(t.keyBuf[:0], k.Slot, r.ID, name)
-	var l tables.Lookup
+	l := tables.Lookup{Skip: skip}
 	if name != nil && !s.records.Has(writeset.Hash(t.keyBuf), t.keyBuf) && l.Start(s.tables, t.keyBuf) == tables.NeedsRead {
 		t.readTables(l, false)
 	}
@@ -67,6 +75,11 @@ func (s *Store) PreloadElement(k Key, sub func(*Record) []byte) {
 // PreloadSubs reads n sub-keys of an id into memory, in one batch, if recent reads have
 // waited for the disk. sub may reuse the slice that it returns.
 func (t *Txn) PreloadSubs(slot uint16, id uint64, n int, sub func(i int) []byte) {
+	t.PreloadSubsSkipping(slot, id, n, keys.SkipNone, sub)
+}
+
+// PreloadSubsSkipping is like PreloadSubs, for GetSubSkipping.
+func (t *Txn) PreloadSubsSkipping(slot uint16, id uint64, n int, skip keys.Skip, sub func(i int) []byte) {
 	s := t.s
 	if n >= minClustered && t.fitsOneRead(id) {
 		t.clustered = subtree.ValueID{Slot: slot, ID: id}
@@ -90,7 +103,7 @@ func (t *Txn) PreloadSubs(slot uint16, id uint64, n int, sub func(i int) []byte)
 		}
 		return t.keyBuf
 	}
-	if n = min(n, MaxPreload); t.tableReader().Preload(s.tables, n, stored) {
+	if n = min(n, MaxPreload); t.tableReader().Preload(s.tables, n, skip, stored) {
 		if t.reader.HasDeferred() {
 			t.interrupt()
 		}
@@ -102,7 +115,7 @@ func (t *Txn) PreloadSubs(slot uint16, id uint64, n int, sub func(i int) []byte)
 	s.withFetcher(func(f *Fetcher, g *FetchGroup) {
 		for i := range n {
 			if key := stored(i); key != nil {
-				f.start(s, g, slot, key, true)
+				f.start(s, g, slot, key, skip, true)
 			}
 		}
 	})

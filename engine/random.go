@@ -84,7 +84,7 @@ func (s *Store) RandomKeyExcept(t *Txn, db uint8, skip func(slot uint16) bool) (
 		return nil, false, ErrClosed
 	}
 	now := s.beginRead(t)
-	w := &metaIter{s: s, t: t, db: db}
+	w := &metaIter{s: s, t: t, db: db, need: NeedExistence}
 	defer w.close()
 	for range minKeyDraws + s.counters.DB(db).Keys/keysPerDraw {
 		slot, count := s.counters.RandomSlot(db, t.pendingChanges(), t != nil && t.set.Flushed(), skip)

@@ -273,3 +273,81 @@ func TestMassDeletionListsFewElements(t *testing.T) {
 		t.Errorf("deleting %d elements has logged %d bytes", n*elements, logged)
 	}
 }
+
+func TestFlushReadsEachBlockOnce(t *testing.T) {
+	t.Parallel()
+	const n = 3000
+	for _, test := range []struct {
+		size, slots  int
+		ttl          int64
+		maxBlobReads int64
+	}{{100, 50, 0, 0}, {100, 1, 1e9, 0}, {5000, 50, 0, 0}, {5000, 1, 1e9, 2 * n}} {
+		c := newColdStore(t)
+		flushed, kept := c.DB(0), c.DB(1)
+		for slot := range uint16(test.slots) {
+			inTxn(t, c.Store, slot, func(tx *Txn) (err error) {
+				h := keys.Header{Type: keys.TypeString, ExpireAt: min(test.ttl, 1) * (tx.Now() + test.ttl)}
+				for i := range n / test.slots {
+					err = errors.Join(err, tx.Put(Key{Slot: slot, DB: flushed, Name: coldSub(i)}, h, make([]byte, test.size)))
+				}
+				return errors.Join(err, tx.Put(Key{Slot: slot, DB: kept, Name: coldSub(0)}, h, nil))
+			})
+		}
+		c.restart()
+		before := c.blobReads.Load()
+		tx := c.NewTxn()
+		tx.LockWorld()
+		if err := errors.Join(tx.FlushDB(0), tx.Commit()); err != nil {
+			t.Fatal(err)
+		}
+		poll.Until(t, "the keys are removed", func() bool { return c.DBCounts(flushed) == Counts{} })
+		if lookups, blobs := c.reads.reads.Load(), c.blobReads.Load()-before; lookups > n/10 || blobs > test.maxBlobReads {
+			t.Errorf("%+v: %d lookups and %d reads from blob files", test, lookups, blobs)
+		}
+		if got := c.DBCounts(kept).Keys; got != int64(test.slots) {
+			t.Errorf("%+v: the other database has %d keys", test, got)
+		}
+	}
+}
+
+// A summary, whether it is cached or being fetched, must not outlive its record.
+func TestSummaryFollowsWrites(t *testing.T) {
+	t.Parallel()
+	c := newColdStore(t)
+	c.o.RecordCacheBytes = 1
+	k := key("k")
+	expect := func(size int) {
+		t.Helper()
+		c.PreloadFor([]Key{k}, func(int) Need { return NeedSize })
+		inTxn(t, c.Store, k.Slot, func(tx *Txn) error {
+			info, found, err := tx.Stat(k, NeedSize)
+			if found != (size > 0) || info.Bytes != int64(size) {
+				t.Errorf("got %+v and %t, want %d bytes", info, found, size)
+			}
+			return err
+		})
+	}
+	mustSet(t, c.Store, "k", strings.Repeat("v", 5000))
+	c.restart()
+	expect(5000)
+	for _, size := range []int{6000, 0, 10, 7000} {
+		inTxn(t, c.Store, k.Slot, func(tx *Txn) (err error) {
+			if size == 0 {
+				_, err = tx.Delete(k)
+				return err
+			}
+			return tx.Put(k, keys.Header{Type: keys.TypeString}, make([]byte, size))
+		})
+		expect(size)
+		makeCold(t, c.Store, "k")
+		expect(size)
+	}
+	inTxn(t, c.Store, k.Slot, func(tx *Txn) error {
+		_, _, err := tx.Stat(k, NeedSize)
+		r, _, getErr := tx.Get(k)
+		if len(r.Value) != 7000 {
+			t.Errorf("Get after Stat returned %d bytes", len(r.Value))
+		}
+		return errors.Join(err, getErr)
+	})
+}

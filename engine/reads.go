@@ -82,16 +82,17 @@ func (t *Txn) noteTableReads() {
 const sharedFillOdds = 8
 
 // read returns a copy of the stored value of a record or sub-key, or nil if it is absent, and
-// caches the result. The slot's lock must be held, and the caller must have checked memory first.
-func (t *Txn) read(slot uint16, hash uint64, key []byte) (value []byte, err error) {
+// caches the result. If skip selects the value, it returns only a summary. The slot's lock must be
+// held, and the caller must have checked memory first.
+func (t *Txn) read(slot uint16, hash uint64, key []byte, skip keys.Skip) (value []byte, skipped keys.Summary, err error) {
 	s := t.s
 	if s.closed.Load() {
-		return nil, ErrClosed
+		return nil, skipped, ErrClosed
 	}
 	if t.Interrupted() {
-		return nil, errInterrupted
+		return nil, skipped, errInterrupted
 	}
-	var l tables.Lookup
+	l := tables.Lookup{Skip: skip}
 	status := tables.Unknown
 	if s.searchesTables(key) {
 		status = l.Start(s.tables, key)
@@ -99,39 +100,67 @@ func (t *Txn) read(slot uint16, hash uint64, key []byte) (value []byte, err erro
 	// Do not cache the miss: checking the Bloom filters is as cheap as a cache lookup.
 	if status == tables.Absent {
 		s.reads.count(false)
-		return nil, nil
+		return nil, skipped, nil
+	}
+	if status != tables.Unflushed {
+		if skipped = s.cachedSummary(key, skip); skipped.Len > 0 {
+			s.reads.noteHit()
+			return nil, skipped, nil
+		}
 	}
 	shared := false
 	if status == tables.NeedsRead {
-		status, value, shared = t.readTables(l, t.isClustered(key))
+		status, value, skipped, shared = t.readTables(l, t.isClustered(key))
 	}
 	if status == tables.Unknown || status == tables.Unflushed {
 		if t.interrupt() {
-			return nil, errInterrupted
+			return nil, skipped, errInterrupted
 		}
 		start := time.Now()
-		value, err = t.readPebble(slot, key, status == tables.Unflushed)
+		value, skipped, err = t.readPebble(slot, key, status == tables.Unflushed, skip)
 		s.reads.note(time.Since(start))
 	}
+	switch {
+	case err != nil:
+	case skipped.Len == 0:
+		t.fill(slot, hash, key, value, shared)
+	case keys.Kind(key[2]) == keys.KindMeta:
+		s.records.FillSummary(key, skipped, s.records.SavedRound(slot))
+	}
+	return value, skipped, err
+}
+
+// fill caches the result of a read, if that is likely to pay off. For shared, see readTables.
+func (t *Txn) fill(slot uint16, hash uint64, key, value []byte, shared bool) {
 	// A tool that scans the data reads each element once. Caching those elements would displace the
 	// hot records.
 	if t.noTouch && keys.Kind(key[2]) != keys.KindMeta && !t.mayWrite(slot) {
-		return value, err
+		return
 	}
 	if shared && rand.IntN(sharedFillOdds) > 0 {
-		return value, err
+		return
 	}
 	// Do not cache the absence of a key if the transaction may write to the slot. It is probably
 	// about to create the key, and that write will cache it.
-	if err == nil && (value != nil || !t.mayWrite(slot)) {
-		s.records.Fill(hash, key, value)
+	if value != nil || !t.mayWrite(slot) {
+		t.s.records.Fill(hash, key, value)
 	}
-	return value, err
+}
+
+// cachedSummary returns the summary of an uncached record if skip selects it, and otherwise the
+// zero Summary. The summaries of sub-keys are not cached, because their blocks are.
+func (s *Store) cachedSummary(key []byte, skip keys.Skip) keys.Summary {
+	if skip != keys.SkipNone && keys.Kind(key[2]) == keys.KindMeta {
+		if summary := s.records.Summary(key); skip.Has(summary) {
+			return summary
+		}
+	}
+	return keys.Summary{}
 }
 
 // readTables finishes a lookup; see tables.Reader.Finish. shared is set if an earlier read had
 // brought its blocks into memory.
-func (t *Txn) readTables(started tables.Lookup, neighbours bool) (_ tables.Status, value []byte, shared bool) {
+func (t *Txn) readTables(started tables.Lookup, neighbours bool) (_ tables.Status, value []byte, skipped keys.Summary, shared bool) {
 	l := &t.tableLookup // a local variable would escape to the heap
 	*l = started
 	defer l.Reset()
@@ -140,11 +169,11 @@ func (t *Txn) readTables(started tables.Lookup, neighbours bool) (_ tables.Statu
 	if status == tables.Found {
 		value = t.arena.Copy(l.Value)
 	}
-	return status, value, !read
+	return status, value, l.Summary, !read
 }
 
-// readyUncached is Ready for the record in keyBuf, which the record cache lacks.
-func (t *Txn) readyUncached(slot uint16) bool {
+// readyUncached is ReadyFor for the record in keyBuf, which the record cache lacks.
+func (t *Txn) readyUncached(slot uint16, need Need) bool {
 	s, hash := t.s, writeset.Hash(t.keyBuf)
 	t.uncached = true
 	status := tables.Unknown
@@ -159,23 +188,33 @@ func (t *Txn) readyUncached(slot uint16) bool {
 	if status == tables.Absent {
 		t.remember(hash, nil)
 	}
-	return status == tables.Absent || status == tables.Unflushed
+	if status == tables.Absent || status == tables.Unflushed {
+		return true
+	}
+	summary := s.cachedSummary(t.keyBuf, t.skipFor(slot, need))
+	if summary.Len > 0 {
+		t.rememberSummary(hash, summary)
+	}
+	return summary.Len > 0
 }
 
 // readPebble reads a key through Pebble. An iterator consults every level; Get stops at the newest
 // version, which is cheaper for a key in a memtable.
-func (t *Txn) readPebble(slot uint16, key []byte, unflushed bool) ([]byte, error) {
+func (t *Txn) readPebble(slot uint16, key []byte, unflushed bool, skip keys.Skip) (value []byte, skipped keys.Summary, err error) {
 	if unflushed {
-		return t.s.db.GetCopy(key)
+		value, err = t.s.db.GetCopy(key)
+		return value, skipped, err
 	}
 	it, err := t.pointIter.open(t.s, slot, lsm.PointReads)
 	if err != nil {
-		return nil, err
+		return nil, skipped, err
 	}
 	if it.SeekPrefixGE(key) && bytes.Equal(it.Key(), key) {
-		var value []byte
+		if summary := lsm.Summary(it); skip.Has(summary) {
+			return nil, summary, nil
+		}
 		if value, err = it.ValueAndErr(); err == nil {
-			return t.arena.Copy(value), nil
+			return t.arena.Copy(value), skipped, nil
 		}
 	}
 	if err == nil {
@@ -183,9 +222,9 @@ func (t *Txn) readPebble(slot uint16, key []byte, unflushed bool) ([]byte, error
 	}
 	if err != nil {
 		t.pointIter.close()
-		return t.s.db.RetryLookup(key, err)
+		value, err = t.s.db.RetryLookup(key, err)
 	}
-	return nil, nil
+	return value, skipped, err
 }
 
 // readMonitor tracks whether recent reads have blocked on the disk.

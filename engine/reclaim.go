@@ -90,7 +90,6 @@ func (r *reclaimer) backlog() int {
 
 const (
 	reclaimPoll = 100 * time.Millisecond
-	flushBatch  = 512
 	// maxReclaimDebt is how many more ids clients may allocate than a busy reclaimer removes.
 	maxReclaimDebt = 1024
 	// reclaimTurn is how long dead ids may keep flushed databases and retries waiting.
@@ -219,69 +218,4 @@ func (r *reclaimer) findGarbage() {
 			r.add(slot)
 		}
 	}
-}
-
-// reclaimDB removes the keys of a flushed database slot by slot, and then frees its physical
-// number.
-func (r *reclaimer) reclaimDB(t *Txn, db uint8) (err error) {
-	s := r.s
-	for slot := range uint16(keys.Slots) {
-		for s.counters.SlotDB(slot, db).Keys != 0 {
-			if !r.mayReclaim() {
-				return err
-			}
-			n, slotErr := r.reclaimDBSlot(t, db, slot)
-			if slotErr != nil {
-				err = slotErr // continue with the other slots
-			}
-			if n == 0 {
-				break
-			}
-		}
-	}
-	if err != nil {
-		return err
-	}
-	r.awaitRunningCommands()
-	t.LockWorld()
-	defer t.Discard()
-	table := *s.dbs.Load()
-	if !table.Dirty[db] || s.DBCounts(db).Keys != 0 {
-		return nil
-	}
-	if s.counters.LossesLocked() > 0 { // the number must not be reused while it may have keys
-		return errCountersLost
-	}
-	table.Dirty[db] = false
-	t.setTable(&table)
-	return t.Commit()
-}
-
-// reclaimDBSlot deletes a batch of a flushed database's keys in a slot.
-func (r *reclaimer) reclaimDBSlot(t *Txn, db uint8, slot uint16) (n int, err error) {
-	w := &metaIter{s: r.s, db: db}
-	var names [][]byte
-	for ok := w.seek(slot, 0); ok && len(names) < flushBatch; ok = w.next() {
-		names = append(names, append([]byte(nil), w.p.Name...))
-	}
-	if w.close(); w.err != nil {
-		return 0, w.err
-	}
-	t.Lock([]uint16{slot}, true)
-	if !r.s.dbs.Load().Dirty[db] {
-		// A FLUSHALL has already removed the keys, and the database number may be in use again.
-		t.Discard()
-		return 0, nil
-	}
-	for _, name := range names {
-		if _, nameErr := t.Delete(Key{Slot: slot, DB: db, Name: name}); nameErr != nil {
-			err = r.s.noteSkipped(nameErr)
-		} else {
-			n++
-		}
-	}
-	if commitErr := t.Commit(); commitErr != nil {
-		return 0, commitErr
-	}
-	return n, err
 }

@@ -304,6 +304,7 @@ func (l *loader) readCounters(key []byte, c *keys.Counters) (found bool, err err
 // its ids start at the current time in nanoseconds. Ids are allocated sequentially, so no earlier
 // id can be that high.
 func (l *loader) markCountersLost(slot uint16) {
+	l.s.expiries.postponed.Store(true) // the earliest expiry time of the slot is unknown too
 	s := l.s
 	l.loadSlot(slot, &keys.Counters{NextID: uint64(s.o.Now().UnixNano())})
 	s.slots[slot].nextIDAtOpen = 1 // makes the reclaimer skip the slot

@@ -35,6 +35,8 @@ type ScanFilter struct {
 	Match func(name []byte) bool
 	// NamesOnly allows the scan to pass an empty Record.
 	NamesOnly bool
+	// TypesOnly allows the scan to pass a Record that has only its Type.
+	TypesOnly bool
 }
 
 // ScanFiltered is like Scan, with a filter.
@@ -56,7 +58,7 @@ func (s *Store) ScanFiltered(t *Txn, db uint8, cursor uint64, count, slot int, f
 		}
 		last = slot
 	}
-	w := &metaIter{s: s, t: t, db: db, match: f.Match}
+	w := &metaIter{s: s, t: t, db: db, match: f.Match, need: f.need()}
 	defer w.close()
 	if count >= minTableScan && s.exceedsBlockCache() {
 		w.resumeTables(cursor)
@@ -70,7 +72,7 @@ func (s *Store) ScanFiltered(t *Txn, db uint8, cursor uint64, count, slot int, f
 		}
 		bucket := ^uint64(0)
 		// Check before the seek, because the earliest expiry time advances when keys are deleted.
-		w.allLive = f.NamesOnly && !s.expiries.mayHaveExpired(uint16(cur), now)
+		w.allLive = !s.expiries.mayHaveExpired(uint16(cur), now)
 		for ok := w.seek(uint16(cur), hash); ok; ok = w.next() {
 			if b := keys.Cursor(uint16(cur), w.p.Hash); b != bucket {
 				if found >= count || scanned >= count+maxScanned {
@@ -114,13 +116,7 @@ func (w *metaIter) visit(now int64, fn func(name []byte, r Record)) bool {
 }
 
 // trustsIndex reports whether the names of the current slot can be returned without their records.
-func (w *metaIter) trustsIndex() bool { return w.allLive && !w.writes() }
-
-// skipsValue reports whether the scan will not need the record of a stored key.
-func (w *metaIter) skipsValue(key []byte) bool {
-	p, _ := keys.Parse(key)
-	return w.trustsIndex() || w.match != nil && !w.match(p.Name)
-}
+func (w *metaIter) trustsIndex() bool { return w.need == NeedExistence && w.allLive && !w.writes() }
 
 // beginRead returns the time for a read's expiry checks, and makes t depend on all commits that the
 // read may see.
@@ -158,7 +154,8 @@ type metaIter struct {
 	wanted int // records that the scan still needs
 
 	match func(name []byte) bool // see ScanFilter
-	// allLive is set if only names are needed, and no committed key of the slot has expired.
+	need  Need
+	// allLive is set if no committed key of the slot has expired.
 	allLive bool
 }
 
@@ -301,8 +298,13 @@ func (w *metaIter) noteWastedSteps() {
 // cost returns the number of records stepped over, including deletions and old versions.
 func (w *metaIter) cost() int { return w.it.Skipped() + w.closed + lsm.Steps(w.it.Store) }
 
-// record decodes the current record; live is false if it is expired or w.err is set.
+// record decodes the current record; live is false if it is expired or w.err is set. The record
+// may lack whatever is not needed.
 func (w *metaIter) record(now int64) (r Record, live bool) {
+	if s := w.skipped(); s.Len > 0 {
+		r.Type = s.Type()
+		return r, true
+	}
 	v, err := w.it.Value()
 	if err == nil {
 		if r.Value, err = r.Decode(v); err != nil {
@@ -338,9 +340,10 @@ func (s *Store) DBKeysInSlot(slot uint16, db uint8, n int) (names [][]byte, err 
 	if s.counters.Lost(slot) { // callers derive n from the counters
 		return nil, errLost(slot)
 	}
-	w := &metaIter{s: s, db: db}
+	now := s.nowMillis()
+	w := &metaIter{s: s, db: db, need: NeedExistence, allLive: !s.expiries.mayHaveExpired(slot, now)}
 	defer w.close()
-	names = w.names(slot, n, s.nowMillis())
+	names = w.names(slot, n, now)
 	return names, w.err
 }
 
@@ -375,11 +378,13 @@ const (
 // tableScan is the state that a scan of the table files keeps from one page (one call of Scan) to
 // the next.
 type tableScan struct {
-	scanner tables.Scanner
-	cursor  uint64 // cursor of the next page
-	ops     []writeset.Op
-	arena   arena.Arena
-	overlay []*writeset.Op // buffer for metaIter.overlay
+	scanner   tables.Scanner
+	cursor    uint64 // cursor of the next page
+	ops       []writeset.Op
+	summaries []keys.Summary // of the ops whose values were skipped, by index
+	last      keys.Summary   // of the value that was skipped last
+	arena     arena.Arena
+	overlay   []*writeset.Op // buffer for metaIter.overlay
 }
 
 // idleScans holds the scans that are between two pages, oldest first.
@@ -438,7 +443,7 @@ func (w *metaIter) suspendTables(next uint64) {
 // to about as many records as the scan still needs, and reports whether it succeeded.
 func (w *metaIter) readTables(from []byte) bool {
 	ts, end := w.tables, w.view.End
-	ts.ops = ts.ops[:0]
+	ts.ops, ts.summaries, ts.last = ts.ops[:0], ts.summaries[:0], keys.Summary{}
 	ts.arena.Reset()
 	to := end
 	if to == nil {
@@ -451,6 +456,7 @@ func (w *metaIter) readTables(from []byte) bool {
 			return false
 		}
 		ts.ops = append(ts.ops, writeset.Op{Kind: writeset.OpSet, Key: ts.arena.Copy(key), Val: ts.arena.Copy(value)})
+		ts.summaries, ts.last = append(ts.summaries, ts.last), keys.Summary{}
 		return true
 	}) {
 		return false

@@ -26,9 +26,16 @@ func (t *Txn) NewID(slot uint16) (uint64, error) {
 }
 
 // GetSub returns the value of a sub-key (a chunk or an element) of an id, and whether it exists.
-func (t *Txn) GetSub(slot uint16, id uint64, sub []byte) ([]byte, bool, error) {
+func (t *Txn) GetSub(slot uint16, id uint64, sub []byte) (value []byte, found bool, err error) {
+	value, _, found, err = t.GetSubSkipping(slot, id, sub, keys.SkipNone)
+	return value, found, err
+}
+
+// GetSubSkipping is like GetSub, but returns a summary instead of reading a separated value that
+// skip selects. skipped is zero if it returns the value.
+func (t *Txn) GetSubSkipping(slot uint16, id uint64, sub []byte, skip keys.Skip) (value []byte, skipped keys.Summary, found bool, err error) {
 	if err := t.lockForRead(slot); err != nil {
-		return nil, false, err
+		return nil, skipped, false, err
 	}
 	t.keyBuf = keys.AppendSub(t.keyBuf[:0], slot, id, sub)
 	hash := uint64(0)
@@ -36,15 +43,15 @@ func (t *Txn) GetSub(slot uint16, id uint64, sub []byte) ([]byte, bool, error) {
 		hash = writeset.Hash(t.keyBuf)
 		if i := t.set.Find(hash, t.keyBuf); i >= 0 {
 			o := &t.set.Ops()[i]
-			return o.Val, o.Kind == writeset.OpSet && i >= t.set.Start(), nil
+			return o.Val, skipped, o.Kind == writeset.OpSet && i >= t.set.Start(), nil
 		}
 	}
 	if t.hidden(slot) {
 		if t.readsImport(slot) {
 			v, err := t.s.db.GetCopy(t.keyBuf)
-			return v, v != nil, err
+			return v, skipped, v != nil, err
 		}
-		return nil, false, nil
+		return nil, skipped, false, nil
 	}
 	t.elements = true
 	owner := subtree.ValueID{Slot: slot, ID: id}
@@ -58,22 +65,23 @@ func (t *Txn) GetSub(slot uint16, id uint64, sub []byte) ([]byte, bool, error) {
 	if v, known := l.Get(at, sub); known {
 		t.s.reads.noteHit()
 		if v == nil {
-			return nil, false, nil
+			return nil, skipped, false, nil
 		}
-		return t.arena.Copy(v), true, nil
+		return t.arena.Copy(v), skipped, true, nil
 	}
 	if t.detached {
-		return t.getDetached(t.keyBuf)
+		value, found, err = t.getDetached(t.keyBuf)
+		return value, skipped, found, err
 	}
 	if hash == 0 {
 		hash = writeset.Hash(t.keyBuf)
 	}
 	if v, known := t.s.records.Get(&t.arena, hash, t.keyBuf); known {
 		t.s.reads.noteHit()
-		return v, v != nil, nil
+		return v, skipped, v != nil, nil
 	}
-	v, err := t.readOnce(slot, hash, t.keyBuf)
-	return v, v != nil, err
+	value, skipped, err = t.readOnce(slot, hash, t.keyBuf, skip)
+	return value, skipped, value != nil || skipped.Len > 0, err
 }
 
 // PeekSub is like GetSub, but the value is valid only until the next call of PeekSub. Any number of
@@ -158,6 +166,9 @@ type SubRange struct {
 	From, To []byte
 	// KeysOnly makes an iteration pass nil instead of reading values, which may be in blob files.
 	KeysOnly bool
+	// Substitute, if not nil, is called before a separated value is read. If it returns a value,
+	// the iteration passes that instead.
+	Substitute func(sub []byte, s keys.Summary) []byte
 	// Entire is a hint that the iteration will not stop early, so that it can read further ahead.
 	Entire bool
 }
@@ -191,12 +202,10 @@ func (t *Txn) WalkSub(slot uint16, id uint64, r SubRange, reverse bool, fn func(
 	}
 	store := w.Store()
 	for ok := w.First(); ok && !t.Interrupted(); ok = w.Next() {
-		var v []byte
-		if !r.KeysOnly {
-			if v, err = w.Value(); err != nil {
-				_ = w.close()
-				return err
-			}
+		v, err := w.valueFor(&r)
+		if err != nil {
+			_ = w.close()
+			return err
 		}
 		if !fn(w.Key(), v) {
 			break
@@ -222,6 +231,22 @@ func (t *Txn) WalkSub(slot uint16, id uint64, r SubRange, reverse bool, fn func(
 	return w.close()
 }
 
+// valueFor returns the current value, or its replacement as specified by r.
+func (w *subIter) valueFor(r *SubRange) (value []byte, err error) {
+	if !r.KeysOnly && r.Substitute == nil {
+		return w.Value()
+	}
+	summary := w.Summary()
+	if summary.Len > 0 && !r.KeysOnly {
+		value = r.Substitute(w.Key(), summary)
+	}
+	if value == nil && !r.KeysOnly {
+		return w.Value()
+	}
+	w.skipped = w.skipped || summary.Len > 0
+	return value, nil
+}
+
 // recordIterCost records the gaps and the cost of an iteration in Pebble, to speed up later
 // iterations over the id.
 func (t *Txn) recordIterCost(w *subIter) {
@@ -232,7 +257,9 @@ func (t *Txn) recordIterCost(w *subIter) {
 		t.s.records.NoteGaps(&w.Iter)
 		t.latestOK = false
 	}
-	t.noteSteps(w.ValueID, t.iterSteps)
+	if !w.skipped { // making the collection resident would read the skipped values
+		t.noteSteps(w.ValueID, t.iterSteps)
+	}
 }
 
 // IterSteps returns the number of sub-key versions, including tombstones, that the last WalkSub

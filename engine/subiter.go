@@ -61,6 +61,8 @@ type subIter struct {
 	own    *pebble.Iterator // nil unless the iteration is nested; otherwise it uses Txn.rangeIter
 	busy   bool
 	entire bool // see SubRange
+	// skipped is set once the iteration has passed a separated value without reading it.
+	skipped bool
 }
 
 // openSubIter returns an unpositioned iterator.

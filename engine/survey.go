@@ -15,6 +15,8 @@ type SurveyRange struct {
 	// MaxKeys and MaxBytes end the call early, at the next cursor. MaxBytes counts the meta records
 	// that were read, without sub-keys.
 	MaxKeys, MaxBytes int
+	// Need specifies which parts of each SurveyedKey must be valid.
+	Need Need
 }
 
 // SurveyedKey is a key that Survey has found. It is valid only during the callback.
@@ -25,6 +27,8 @@ type SurveyedKey struct {
 	Bytes int64
 	// Expired is set for a key that has expired but has not been removed, which Counts include.
 	Expired bool
+	// Expires is set if the key has an expiry time. See also Txn.ReadExpiry.
+	Expires bool
 
 	stored []byte
 }
@@ -49,7 +53,7 @@ func (t *Txn) SurveyMatching(r SurveyRange, match func(name []byte) bool, fn fun
 	if r.From >= r.To {
 		return r.To, 0, nil
 	}
-	w := &metaIter{s: s, t: t, db: r.DB, wanted: r.MaxKeys, match: match}
+	w := &metaIter{s: s, t: t, db: r.DB, wanted: r.MaxKeys, match: match, need: r.Need}
 	defer w.close()
 	if s.exceedsBlockCache() {
 		w.resumeTables(r.From)
@@ -68,6 +72,7 @@ func (w *metaIter) survey(r SurveyRange, now int64, fn func(*SurveyedKey)) (next
 		if slot > int(first) {
 			hash = 0
 		}
+		w.allLive = !w.s.expiries.mayHaveExpired(uint16(slot), now) // before the seek, as in a scan
 		for ok := w.seek(uint16(slot), hash); ok; ok = w.next() {
 			if at := keys.Cursor(uint16(slot), w.p.Hash); at != bucket {
 				if at >= r.To || read > 0 && (w.wanted <= 0 || read >= r.MaxBytes) {
@@ -79,23 +84,53 @@ func (w *metaIter) survey(r SurveyRange, now int64, fn func(*SurveyedKey)) (next
 			if read += len(w.it.Key()); w.match != nil && !w.match(w.p.Name) {
 				continue
 			}
-			if k.stored, err = w.it.Value(); err != nil {
+			if err := w.describe(&k, now); err != nil {
 				return 0, err
 			}
-			if k.Record.Value, err = k.Record.Decode(k.stored); err != nil {
-				return 0, storeerr.CorruptRecord(w.p.Slot, err)
-			}
-			k.Key = Key{Slot: w.p.Slot, DB: w.db, Name: w.p.Name}
-			k.Bytes = counters.RecordBytes(w.it.Key(), k.stored, &k.Record.Header)
-			k.Expired = k.Record.ExpireAt != 0 && k.Record.ExpireAt < now
-			read += len(k.stored)
 			fn(&k)
+			read += len(k.stored)
 		}
 		if w.err != nil {
 			return 0, w.err
 		}
 	}
 	return r.To, nil
+}
+
+// describe sets k to the current key.
+func (w *metaIter) describe(k *SurveyedKey, now int64) (err error) {
+	*k = SurveyedKey{Key: Key{Slot: w.p.Slot, DB: w.db, Name: w.p.Name}}
+	if s := w.skipped(); s.Len > 0 {
+		k.Record.Type, k.Expires, k.Bytes = s.Type(), s.Expires(), int64(len(w.it.Key()))+int64(s.Len)
+		return nil
+	}
+	if k.stored, err = w.it.Value(); err != nil {
+		return err
+	}
+	if k.Record.Value, err = k.Record.Decode(k.stored); err != nil {
+		return storeerr.CorruptRecord(w.p.Slot, err)
+	}
+	k.Bytes = counters.RecordBytes(w.it.Key(), k.stored, &k.Record.Header)
+	k.Expires = k.Record.ExpireAt != 0
+	k.Expired = k.Expires && k.Record.ExpireAt < now
+	return nil
+}
+
+// ReadExpiry sets k.Record.ExpireAt in the callback of a survey with NeedSize. A key that has been
+// deleted meanwhile expires now. For the server.
+func (t *Txn) ReadExpiry(k *SurveyedKey) (err error) {
+	if !k.Expires || k.Record.ExpireAt != 0 {
+		return nil
+	}
+	t.keyBuf = keys.AppendMeta(t.keyBuf[:0], k.Slot, k.DB, k.Name)
+	h := keys.Header{ExpireAt: t.Now()}
+	if k.stored, err = t.s.db.GetCopy(t.keyBuf); k.stored != nil {
+		if _, err = h.Decode(k.stored); err != nil {
+			return storeerr.CorruptRecord(k.Slot, err)
+		}
+	}
+	k.Record.ExpireAt = h.ExpireAt
+	return err
 }
 
 // ReadSurveyed calls read, during which lookups of k return the surveyed record without a lock or a

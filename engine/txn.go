@@ -202,20 +202,7 @@ func (t *Txn) SetNow(ms int64) { t.now = ms }
 // Ready reports whether Get(k), and one or two lookups of its sub-keys, are unlikely to block on
 // the disk. That is the case if the record is cached or known to be absent, or if recent reads have
 // not blocked and the page cache can hold all files.
-func (t *Txn) Ready(k Key) bool {
-	slow := t.s.reads.slow()
-	if !slow && !t.s.exceedsPageCache() || t.set.Flushed() {
-		return true
-	}
-	if t.lockForRead(k.Slot) != nil {
-		return false
-	}
-	if !t.peek(k) {
-		return t.readyUncached(k.Slot)
-	}
-	r, _ := t.memo.record() // a later read returns the error
-	return r == nil || r.ID == 0 || !slow
-}
+func (t *Txn) Ready(k Key) bool { return t.ReadyFor(k, NeedValue) }
 
 // largeValue is the size in bytes above which a value counts as large. Commands on such a value run
 // on a worker goroutine.
@@ -246,17 +233,22 @@ func (t *Txn) Get(k Key) (Record, bool, error) {
 		t.missed(k)
 		return Record{}, false, nil
 	}
-	t.hits++
+	t.noteHit()
 	if len(t.memo.stored) >= delta.MinValue {
 		t.noteLargeRead(k.Slot)
-	}
-	if a := t.s.limiter.active.Load(); a != nil {
-		t.touch(a)
 	}
 	if r.ID != 0 {
 		t.noteAccess(subtree.ValueID{Slot: k.Slot, ID: r.ID})
 	}
 	return *r, true, nil
+}
+
+// noteHit records an access to the memo's key.
+func (t *Txn) noteHit() {
+	t.hits++
+	if a := t.s.limiter.active.Load(); a != nil {
+		t.touch(a)
+	}
 }
 
 // Lookups returns the number of hits and misses of Get since the Txn was created.
@@ -342,8 +334,12 @@ func (t *Txn) retire(k Key, newID uint64, old *retired) error {
 	if t.s.stale.Any() && t.s.stale.HasAll(k.Slot) && !t.set.Flushed() { // the header may be outdated
 		return stale.Error(k.Slot)
 	}
-	if err := t.seekStored(k); err != nil {
+	if err := t.seekFor(k, NeedExpiry); err != nil {
 		return t.retireUnreadable(k, old, err)
+	}
+	if s := t.memo.skipped; s.Len > 0 { // it has neither an id nor an expiry time
+		t.noteRetired(old, &keys.Header{}, int64(len(t.memo.key))+int64(s.Len))
+		return nil
 	}
 	r, err := t.memo.record()
 	if r == nil {
@@ -451,7 +447,7 @@ func (t *Txn) writeMeta(kind writeset.Kind, slot uint16, rec []byte, d *counters
 	o := t.set.Add(kind, slot, m.hash, m.written, rec)
 	o.Meta, o.Delta = true, *d
 	t.touched.Add(slot, *d, 1)
-	m.stored, m.decoded = rec, false
+	m.stored, m.skipped, m.decoded = rec, keys.Summary{}, false
 }
 
 // Delete removes k and reports whether it existed and had not expired. Its sub-keys are reclaimed

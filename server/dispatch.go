@@ -394,8 +394,9 @@ type footprint struct {
 type keyAt struct {
 	name   []byte
 	slot   uint16
-	db     uint8 // the logical database
-	queued int32 // index in footprint.queue of the command that names it
+	db     uint8       // the logical database
+	need   engine.Need // see command.Command.Need
+	queued int32       // index in footprint.queue of the command that names it
 }
 
 func (k *keyAt) in(store *engine.Store) engine.Key {
@@ -456,9 +457,13 @@ func (x *executor) addKeys(n *footprint, db int, cmd *command.Command, args [][]
 	if cmd.Flags&command.UsesIndexes != 0 { // inside EXEC or a script
 		n.world, n.keyspace = true, true
 	}
+	need := engine.NeedValue
+	if cmd.Need != nil {
+		need = cmd.Need(args)
+	}
 	for _, i := range at {
 		slot := keys.Slot(args[i])
-		n.keys = append(n.keys, keyAt{name: args[i], slot: slot, db: uint8(db)})
+		n.keys = append(n.keys, keyAt{name: args[i], slot: slot, db: uint8(db), need: need})
 		n.slots = append(n.slots, slot)
 	}
 	if cmd.TargetDB != nil && len(at) > 0 {
@@ -578,7 +583,7 @@ func (x *executor) ready(n *footprint) bool {
 			of++
 		}
 		for i := range rest[:of] {
-			if !x.txn.Ready(rest[i].in(x.store)) {
+			if !x.txn.ReadyFor(rest[i].in(x.store), rest[i].need) {
 				return false
 			}
 		}
@@ -592,10 +597,10 @@ func (x *executor) ready(n *footprint) bool {
 func (x *executor) readyOne(n *footprint) bool {
 	key := n.keys[0].in(x.store)
 	cmd, args := n.request(&n.keys[0])
-	if !x.txn.Ready(key) {
+	if !x.txn.ReadyFor(key, n.keys[0].need) {
 		return x.elementReady(key, cmd, args)
 	}
-	if !cmd.MayTakeLong() {
+	if !cmd.MayTakeLong() || n.keys[0].need != engine.NeedValue {
 		return true
 	}
 	rec, _ := x.txn.Large(key)
@@ -612,7 +617,7 @@ func (n *footprint) takesLong(cmd *command.Command, args [][]byte, rec engine.Re
 // weigh returns the number of value bytes that a request processes, given its keys.
 func (x *executor) weigh(n *footprint, named []keyAt) (weight uint64) {
 	cmd, args := n.request(&named[0])
-	if !cmd.MayTakeLong() {
+	if !cmd.MayTakeLong() || named[0].need != engine.NeedValue {
 		return 0
 	}
 	least := uint64(math.MaxUint64)

@@ -4,6 +4,7 @@ import (
 	"bytes"
 
 	"github.com/cairndb/cairn/engine"
+	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/engine/types"
 	"github.com/cairndb/cairn/server/command"
 )
@@ -45,6 +46,7 @@ type subKey struct {
 	slot uint16
 	id   uint64
 	sub  []byte
+	skip keys.Skip
 }
 
 // locateElement sets x.element to the only sub-key that a request reads, and reports whether there
@@ -58,7 +60,7 @@ func (x *executor) locateElement(key engine.Key, cmd *command.Command, args [][]
 	if !ok || cmd.Flags&command.Write != 0 && types.WriteMayScan(x.txn, key.Slot, rec) {
 		return false
 	}
-	x.element = subKey{key.Slot, rec.ID, types.ElementSubKey(x.element.sub, rec, element)}
+	x.element = subKey{key.Slot, rec.ID, types.ElementSubKey(x.element.sub, rec, element), types.ElementSkip(x.txn, rec, cmd.ElementNeed)}
 	return x.element.sub != nil
 }
 
@@ -70,7 +72,7 @@ func (x *executor) elementReady(key engine.Key, cmd *command.Command, args [][]b
 	if !x.locateElement(key, cmd, args) {
 		return false
 	}
-	if x.txn.SubReady(key.Slot, x.element.id, x.element.sub) {
+	if x.txn.SubReadySkipping(key.Slot, x.element.id, x.element.sub, x.element.skip) {
 		return true
 	}
 	x.missing = elementRead
@@ -104,8 +106,8 @@ func (x *executor) fetch(c *conn) bool {
 	var previous keyAt
 	start := func(keys []keyAt) bool {
 		for i := range keys[:min(len(keys), budget)] {
-			if k := &keys[i]; previous.name == nil || !k.is(&previous) {
-				x.txn.Fetch(x.fetcher, &c.fetches, k.in(x.store))
+			if k := &keys[i]; previous.name == nil || !k.is(&previous) || k.need != previous.need {
+				x.txn.FetchFor(x.fetcher, &c.fetches, k.in(x.store), k.need)
 				previous = *k
 			}
 		}
@@ -117,7 +119,7 @@ func (x *executor) fetch(c *conn) bool {
 		if x.collided = !x.txn.TryLock(x.element.slot, false); x.collided {
 			return false
 		}
-		x.txn.FetchSub(x.fetcher, &c.fetches, x.element.slot, x.element.id, x.element.sub)
+		x.txn.FetchSubSkipping(x.fetcher, &c.fetches, x.element.slot, x.element.id, x.element.sub, x.element.skip)
 	}
 	if x.missing >= probedRead {
 		x.eachAhead(c, 0, func(n footprint) bool {
@@ -148,7 +150,7 @@ func (x *executor) fetchElement(c *conn, n *footprint) {
 		return
 	}
 	if key := n.keys[0].in(x.store); x.txn.TryLock(key.Slot, false) && x.locateElement(key, n.cmd, n.args) {
-		x.txn.FetchSub(x.fetcher, &c.fetches, key.Slot, x.element.id, x.element.sub)
+		x.txn.FetchSubSkipping(x.fetcher, &c.fetches, key.Slot, x.element.id, x.element.sub, x.element.skip)
 	}
 }
 
@@ -171,18 +173,21 @@ func (x *executor) preload(c *conn) {
 		return
 	}
 	var list []engine.Key
+	var needs []engine.Need
 	x.eachAhead(c, 0, func(n footprint) bool {
 		for _, k := range n.keys[:min(len(n.keys), engine.MaxPreload)] {
 			k.name = bytes.Clone(k.name) // the next request may overwrite it
-			list = append(list, k.in(x.store))
+			list, needs = append(list, k.in(x.store)), append(needs, k.need)
 		}
 		return len(list) < engine.MaxPreload
 	})
-	x.store.Preload(list)
+	x.store.PreloadFor(list, func(i int) engine.Need { return needs[i] })
 	x.eachAhead(c, 0, func(n footprint) bool {
 		element, ok := n.cmd.Element(n.args)
 		if ok = ok && len(n.keys) == 1 && len(element) <= maxElementName; ok {
-			x.store.PreloadElement(n.keys[0].in(x.store), func(r *engine.Record) []byte { return types.ElementSubKey(nil, r, element) })
+			x.store.PreloadElementSkipping(n.keys[0].in(x.store), func(t *engine.Txn, r *engine.Record) ([]byte, keys.Skip) {
+				return types.ElementSubKey(nil, r, element), types.ElementSkip(t, r, n.cmd.ElementNeed)
+			})
 		}
 		return ok
 	})

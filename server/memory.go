@@ -193,7 +193,7 @@ func (x *executor) estimate(c *conn, n *footprint) int64 {
 	var work, element uint64
 	for i := range n.keys {
 		cmd, args := n.request(&n.keys[i])
-		if len(n.keys) > 1 && !cmd.MayTakeLong() {
+		if len(n.keys) > 1 && !cmd.MayTakeLong() || n.keys[i].need != engine.NeedValue {
 			continue
 		}
 		rec, _ := x.txn.Large(n.keys[i].in(x.store))

@@ -217,7 +217,7 @@ func (x *executor) present(view *cluster.View, c *conn, n *footprint) (existing,
 // has reports whether a key exists locally. An unreadable record counts as existing, so that the
 // handler reports the error.
 func (x *executor) has(k *keyAt) bool {
-	_, ok, err := x.txn.Get(k.in(x.store))
+	_, ok, err := x.txn.Stat(k.in(x.store), k.need)
 	return ok || err != nil
 }
 

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"slices"
 
+	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/engine/keys"
 )
 
@@ -76,7 +77,7 @@ func (h *Hash) SetAll(pairs [][]byte) (created int64, err error) {
 	if n := len(pairs) / 2; n >= BulkThreshold && n > h.limits().HashEntries && !h.found && !h.changed {
 		return h.setMany(pairs)
 	}
-	h.preload(pairs, 2)
+	h.preload(pairs, 2, engine.NeedExpiry)
 	for ; len(pairs) > 1; pairs = pairs[2:] {
 		isNew, err := h.Set(pairs[0], pairs[1], false)
 		if err != nil {

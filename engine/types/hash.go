@@ -72,6 +72,8 @@ type Hash struct {
 	buf     []byte          // scratch space for sub-keys and entries
 	value   []byte          // scratch space for sub-key values
 	memory  []byte          // backing array for packed, once it is owned
+
+	unused func(field []byte) bool // see OmitValues
 }
 
 // storedField is a field as stored, which may have expired.
@@ -80,14 +82,18 @@ type storedField struct {
 	expireAt int64
 	// from and to delimit the field's entries in a packed hash.
 	from, to int
+	// skippedLen is the length of the value if that was not read. Neither was expireAt then.
+	skippedLen int
 }
+
+func (f *storedField) valueLen() int { return len(f.value) + f.skippedLen }
 
 // len returns the encoded size of f.
 func (f *storedField) len() int {
 	if f.expireAt != 0 {
-		return 1 + 8 + len(f.value)
+		return 1 + 8 + f.valueLen()
 	}
-	return 1 + len(f.value)
+	return 1 + f.valueLen()
 }
 
 func (f *storedField) append(dst []byte) []byte {
@@ -259,14 +265,10 @@ func eachPacked(packed []byte, fn func(field []byte, f *storedField) bool) error
 	return nil
 }
 
-// find returns a stored field, even if it has expired.
-func (h *Hash) find(field []byte) (f storedField, found bool, err error) {
+// find returns a stored field, even if it has expired. Only the needed parts of f are valid.
+func (h *Hash) find(field []byte, need engine.Need) (f storedField, found bool, err error) {
 	if h.spread() {
-		stored, found, err := h.txn.GetSub(h.key.Slot, h.rec.ID, h.fieldKey(field))
-		if err != nil || !found {
-			return f, false, err
-		}
-		return f, true, f.decode(stored)
+		return h.findSpread(field, need)
 	}
 	for rest := h.packed[1:]; len(rest) > 0; {
 		name, next, err := takeEntry(rest)
@@ -309,7 +311,7 @@ func (h *Hash) mayHaveExpired() bool { return h.expired(h.rec.FieldExpireAt) }
 
 // Get returns the value of a field. It is valid until the transaction ends or the hash is modified.
 func (h *Hash) Get(field []byte) (value []byte, found bool, err error) {
-	f, found, err := h.find(field)
+	f, found, err := h.find(field, engine.NeedValue)
 	if err != nil || !found || h.expired(f.expireAt) {
 		return nil, false, err
 	}
@@ -318,7 +320,7 @@ func (h *Hash) Get(field []byte) (value []byte, found bool, err error) {
 
 // ExpireAt returns the expiry of a field in Unix milliseconds, or 0 if it has none.
 func (h *Hash) ExpireAt(field []byte) (at int64, found bool, err error) {
-	f, found, err := h.find(field)
+	f, found, err := h.find(field, engine.NeedExpiry)
 	if err != nil || !found || h.expired(f.expireAt) {
 		return 0, false, err
 	}
@@ -370,7 +372,7 @@ func (h *Hash) Each(fn func(field, value []byte) bool) error {
 			return checkExpiry && h.expired(f.expireAt) || fn(field, f.value)
 		})
 	}
-	return h.walkSpread(nil, func(sub []byte, f *storedField) bool { return fn(sub[setHashLen:], f.value) })
+	return h.walkSpread(nil, h.unused, func(sub []byte, f *storedField) bool { return fn(sub[setHashLen:], f.value) })
 }
 
 // EachWithExpiry is like Each, but also passes the field's expiry in Unix milliseconds, or 0 if it
@@ -381,16 +383,16 @@ func (h *Hash) EachWithExpiry(fn func(field, value []byte, at int64) bool) error
 			return h.expired(f.expireAt) || fn(field, f.value, f.expireAt)
 		})
 	}
-	return h.walkSpread(nil, func(sub []byte, f *storedField) bool { return fn(sub[setHashLen:], f.value, f.expireAt) })
+	return h.walkSpread(nil, nil, func(sub []byte, f *storedField) bool { return fn(sub[setHashLen:], f.value, f.expireAt) })
 }
 
 // walkSpread calls fn with the key "hash(4) field" of each unexpired field of a spread hash,
-// starting at from.
-func (h *Hash) walkSpread(from []byte, fn func(sub []byte, f *storedField) bool) error {
+// starting at from. For unused, see OmitValues.
+func (h *Hash) walkSpread(from []byte, unused func(field []byte) bool, fn func(sub []byte, f *storedField) bool) error {
 	var f storedField
 	var failed error
 	checkExpiry := h.mayHaveExpired()
-	r := engine.SubRange{From: append([]byte{hashField}, from...), To: []byte{hashField + 1}}
+	r := engine.SubRange{From: append([]byte{hashField}, from...), To: []byte{hashField + 1}, Substitute: h.substitute(unused)}
 	err := h.txn.WalkSub(h.key.Slot, h.rec.ID, r, false, func(sub, stored []byte) bool {
 		if failed = f.decodeSub(sub, stored); failed != nil {
 			return false
@@ -411,7 +413,7 @@ func (h *Hash) Scan(cursor uint64, count int, fn func(field, value []byte)) (nex
 	}
 	var f storedField
 	checkExpiry := h.mayHaveExpired()
-	return scanBuckets(h.txn, h.key.Slot, h.rec.ID, []byte{hashField}, cursor, count, func(field, stored []byte) error {
+	return scanBuckets(h.txn, h.key.Slot, h.rec.ID, []byte{hashField}, cursor, count, h.substitute(h.unused), func(field, stored []byte) error {
 		err := f.decode(stored)
 		if err == nil && !(checkExpiry && h.expired(f.expireAt)) {
 			fn(field, f.value)
@@ -423,7 +425,7 @@ func (h *Hash) Scan(cursor uint64, count int, fn func(field, value []byte)) (nex
 // Set sets a field and reports whether it is new. It clears the field's expiry unless keepExpiry is
 // true.
 func (h *Hash) Set(field, value []byte, keepExpiry bool) (created bool, err error) {
-	old, had, err := h.find(field)
+	old, had, err := h.find(field, engine.NeedExpiry)
 	if err != nil {
 		return false, err
 	}
@@ -596,7 +598,7 @@ func (h *Hash) spreadOut() error {
 
 // Delete deletes a field and reports whether it existed.
 func (h *Hash) Delete(field []byte) (bool, error) {
-	f, found, err := h.find(field)
+	f, found, err := h.find(field, engine.NeedExpiry)
 	if err != nil || !found {
 		return false, err
 	}
@@ -611,7 +613,7 @@ func (h *Hash) DeleteAll(fields [][]byte) (deleted int64, err error) {
 			return deleted, err
 		}
 	}
-	h.Preload(fields)
+	h.preload(fields, 1, engine.NeedExpiry)
 	for _, field := range fields {
 		found, err := h.Delete(field)
 		if err != nil {
@@ -629,7 +631,7 @@ func (h *Hash) Purge(field []byte) error {
 	if !h.mayHaveExpired() {
 		return nil
 	}
-	f, found, err := h.find(field)
+	f, found, err := h.find(field, engine.NeedExpiry)
 	if err != nil || !found || !h.expired(f.expireAt) {
 		return err
 	}

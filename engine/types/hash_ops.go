@@ -13,7 +13,7 @@ import (
 // IncrBy adds n to the integer in a field and returns the sum. A missing field counts as 0. The
 // field's expiry is preserved.
 func (h *Hash) IncrBy(field []byte, n int64) (int64, error) {
-	old, had, err := h.find(field)
+	old, had, err := h.find(field, engine.NeedValue)
 	if err != nil {
 		return 0, err
 	}
@@ -39,7 +39,7 @@ func (h *Hash) IncrBy(field []byte, n int64) (int64, error) {
 // A missing field counts as 0. The field's expiry is preserved. ErrNotFloat refers to the field's
 // value.
 func (h *Hash) IncrByFloat(field []byte, n *big.Float) ([]byte, error) {
-	old, had, err := h.find(field)
+	old, had, err := h.find(field, engine.NeedValue)
 	if err != nil {
 		return nil, err
 	}
@@ -74,7 +74,7 @@ const (
 // SetExpiry sets the expiry of a field to at, in Unix milliseconds, if cond holds for its current
 // expiry. A time in the past deletes the field.
 func (h *Hash) SetExpiry(field []byte, at int64, cond Condition) (FieldResult, error) {
-	f, found, err := h.find(field)
+	f, found, err := h.find(field, engine.NeedValue)
 	switch {
 	case err != nil:
 		return 0, err
@@ -90,7 +90,7 @@ func (h *Hash) SetExpiry(field []byte, at int64, cond Condition) (FieldResult, e
 
 // Persist removes the expiry of a field.
 func (h *Hash) Persist(field []byte) (FieldResult, error) {
-	f, found, err := h.find(field)
+	f, found, err := h.find(field, engine.NeedValue)
 	switch {
 	case err != nil:
 		return 0, err
@@ -231,7 +231,8 @@ func (h *Hash) deleteMany(fields [][]byte) (done bool, deleted int64, err error)
 	removed := newNameSet(fields)
 	var omit []bool // for each field, in scan order
 	n := int64(0)   // includes expired fields
-	walked := h.txn.WalkSub(h.key.Slot, h.rec.ID, engine.SubRange{From: []byte{hashField}, To: []byte{hashField + 1}}, false, func(sub, stored []byte) bool {
+	all := engine.SubRange{From: []byte{hashField}, To: []byte{hashField + 1}, Substitute: h.substitute(AllFields)}
+	walked := h.txn.WalkSub(h.key.Slot, h.rec.ID, all, false, func(sub, stored []byte) bool {
 		var f storedField
 		if err = f.decodeSub(sub, stored); err != nil {
 			return false

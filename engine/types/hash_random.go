@@ -20,11 +20,13 @@ func (h *Hash) RandomField() (field []byte, err error) {
 			if field, err = sampler.One(); err != nil || !h.mayHaveExpired() {
 				return field, err
 			}
-			if _, live, err := h.Get(field); live || err != nil {
+			if live, err := h.Has(field); live || err != nil {
 				return field, err
 			}
 		}
 	}
+	defer h.OmitValues(h.unused)
+	h.OmitValues(AllFields)
 	field = nil
 	err = h.Random(1, func(f, _ []byte) bool {
 		field = bytes.Clone(f)
@@ -69,6 +71,9 @@ func (h *Hash) sample(n, live int64, distinct bool, fn func(field, value []byte)
 		return err
 	}
 	sampled := h.liveSampler(live).Sample(h.txn, n, distinct, func(field []byte) bool {
+		if h.unused != nil && h.unused(field) {
+			return fn(field, nil)
+		}
 		var f storedField
 		var stored []byte
 		if stored, _, err = h.txn.PeekSub(h.key.Slot, h.rec.ID, h.fieldKey(field)); err == nil {
@@ -93,7 +98,7 @@ func (h *Hash) liveSampler(live int64) *draw.Sampler {
 	sampler.Count, sampler.Pick = live, nil // Pick would return expired fields
 	sampler.Walk = func(from, to uint64, fn func(uint32, []byte) bool) (err error) {
 		var f storedField
-		var r engine.SubRange
+		r := engine.SubRange{Substitute: h.substitute(AllFields)}
 		r.From, r.To = draw.Bounds([]byte{hashField}, from, to)
 		walked := h.txn.WalkSub(h.key.Slot, h.rec.ID, r, false, func(sub, stored []byte) bool {
 			if err = f.decodeSub(sub, stored); err != nil {

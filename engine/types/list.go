@@ -73,6 +73,7 @@ type List struct {
 	packed [][]byte     // elements of a packed list
 	fresh  bool         // this List allocated the ID, so it has no tombstones
 	bulk   *engine.Bulk // set during a bulk write
+	blank  bool         // only the lengths of the elements that are read are valid; see engine.Blank
 	listState
 	index listIndex
 }
@@ -358,7 +359,9 @@ func (l *List) Set(i int64, e []byte) error {
 	if err != nil {
 		return err
 	}
+	l.blank = true
 	old, err := l.get(at)
+	l.blank = false
 	if err != nil {
 		return err
 	}

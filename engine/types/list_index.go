@@ -145,7 +145,7 @@ func childGroupRange(level uint8, at uint64) (first, last uint64) {
 // level below.
 func (l *List) countIn(level uint8, from, last uint64) (n int64, err error) {
 	if level == 0 {
-		err = l.walk(from, last, false, func(uint64, []byte) bool {
+		err = l.walkPositions(from, last, func(uint64) bool {
 			n++
 			return true
 		})

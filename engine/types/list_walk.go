@@ -155,9 +155,14 @@ func (l *List) eachReversed(i, n int64, fn func(at uint64, e []byte) bool) error
 }
 
 // get returns the element at a position, which must be occupied.
-func (l *List) get(at uint64) ([]byte, error) {
+func (l *List) get(at uint64) (e []byte, err error) {
 	var sub [positionLen]byte
-	e, found, err := l.txn.GetSub(l.key.Slot, l.rec.ID, positionKey(&sub, at))
+	var found bool
+	if l.blank {
+		e, found, err = l.txn.GetSubBlank(l.key.Slot, l.rec.ID, positionKey(&sub, at))
+	} else {
+		e, found, err = l.txn.GetSub(l.key.Slot, l.rec.ID, positionKey(&sub, at))
+	}
 	if err == nil && !found {
 		err = l.corrupt(errListMissing)
 	}
@@ -169,6 +174,9 @@ func (l *List) walk(from, last uint64, reverse bool, fn func(at uint64, e []byte
 	var f, t [positionLen]byte
 	bad := false
 	r := engine.SubRange{From: positionKey(&f, from), To: positionKey(&t, last+1)}
+	if l.blank {
+		r.Substitute = engine.Blank
+	}
 	err := l.txn.WalkSub(l.key.Slot, l.rec.ID, r, reverse, func(sub, e []byte) bool {
 		if bad = len(sub) != positionLen; bad {
 			return false
@@ -179,6 +187,13 @@ func (l *List) walk(from, last uint64, reverse bool, fn func(at uint64, e []byte
 		err = l.corrupt(errListPosition)
 	}
 	return err
+}
+
+// walkPositions is like walk, in ascending order, but reads no separated element.
+func (l *List) walkPositions(from, last uint64, fn func(at uint64) bool) error {
+	defer func(was bool) { l.blank = was }(l.blank)
+	l.blank = true
+	return l.walk(from, last, false, func(at uint64, _ []byte) bool { return fn(at) })
 }
 
 // position returns the position of element i of a spread list.
@@ -196,7 +211,7 @@ func (l *List) position(i int64) (at uint64, err error) {
 
 // skip returns the position of element i of the range [from, last].
 func (l *List) skip(i int64, from, last uint64) (found uint64, err error) {
-	err = l.walk(from, last, false, func(at uint64, _ []byte) bool {
+	err = l.walkPositions(from, last, func(at uint64) bool {
 		found = at
 		i--
 		return i >= 0
@@ -236,11 +251,19 @@ func (l *List) Trim(from, to int64) error {
 	return l.saveShrunk()
 }
 
+// measure returns the statistics of the n elements starting at index i.
+func (l *List) measure(i, n int64) (s listSpan, err error) {
+	l.blank = true
+	err = l.each(i, n, false, func(at uint64, e []byte) bool { s.add(at, e); return true })
+	l.blank = false
+	return s, err
+}
+
 // keep keeps the n elements starting at index i. It recomputes the totals from the kept elements,
 // without reading the removed elements.
 func (l *List) keep(i, n int64) error {
-	var s listSpan
-	if err := l.each(i, n, false, func(at uint64, e []byte) bool { s.add(at, e); return true }); err != nil {
+	s, err := l.measure(i, n)
+	if err != nil {
 		return err
 	}
 	right := l.Len() - i - n
@@ -266,8 +289,8 @@ func (l *List) drop(end End, n int64) error {
 	if end == Right {
 		i = l.Len() - n
 	}
-	var s listSpan
-	if err := l.each(i, n, false, func(at uint64, e []byte) bool { s.add(at, e); return true }); err != nil {
+	s, err := l.measure(i, n)
+	if err != nil {
 		return err
 	}
 	return l.removeEndSpan(end, &s)
@@ -358,7 +381,7 @@ func (l *List) deleteElements(end End, from, last uint64, n int64) error {
 			positions = append(positions, at)
 		}
 	default:
-		err := l.walk(from, last, false, func(at uint64, _ []byte) bool {
+		err := l.walkPositions(from, last, func(at uint64) bool {
 			positions = append(positions, at)
 			return true
 		})

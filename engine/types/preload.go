@@ -22,6 +22,11 @@ func ElementSubKey(buf []byte, r *engine.Record, element []byte) []byte {
 	return nil
 }
 
+// ElementSkip returns the separated values that a lookup of an ElementSubKey skips.
+func ElementSkip(t *engine.Txn, r *engine.Record, need engine.Need) keys.Skip {
+	return skippedFields(t, r.FieldExpireAt, need) // the members of sets have no separated values
+}
+
 // WriteMayScan reports whether a write of one element may have to scan much of the collection. The
 // slot must be locked.
 func WriteMayScan(t *engine.Txn, slot uint16, r *engine.Record) bool {
@@ -35,12 +40,12 @@ func WriteMayScan(t *engine.Txn, slot uint16, r *engine.Record) bool {
 // reads overlap. Preloading affects only the speed of the lookups.
 
 // Preload prepares for lookups of the fields.
-func (h *Hash) Preload(fields [][]byte) { h.preload(fields, 1) }
+func (h *Hash) Preload(fields [][]byte) { h.preload(fields, 1, engine.NeedValue) }
 
 // preload is Preload for every stride-th argument.
-func (h *Hash) preload(args [][]byte, stride int) {
+func (h *Hash) preload(args [][]byte, stride int, need engine.Need) {
 	if len(args) > stride && h.spread() {
-		h.txn.PreloadSubs(h.key.Slot, h.rec.ID, len(args)/stride, func(i int) []byte { return h.fieldKey(args[i*stride]) })
+		h.txn.PreloadSubsSkipping(h.key.Slot, h.rec.ID, len(args)/stride, h.skip(need), func(i int) []byte { return h.fieldKey(args[i*stride]) })
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/cairndb/cairn/engine"
+	"github.com/cairndb/cairn/engine/keys"
 )
 
 // cursorBits is the width of an HSCAN, SSCAN or ZSCAN cursor, chosen to fit a client's signed
@@ -22,13 +23,15 @@ const cursorBits = 31
 
 // scanBuckets calls fn for the elements with sub-keys "prefix hash(4) element", starting at cursor.
 // It stops at the first bucket boundary after count elements, and returns the next cursor, or 0 at
-// the end.
-func scanBuckets(t *engine.Txn, slot uint16, id uint64, prefix []byte, cursor uint64, count int, fn func(element, value []byte) error) (next uint64, err error) {
+// the end. For substitute, see engine.SubRange.
+func scanBuckets(t *engine.Txn, slot uint16, id uint64, prefix []byte, cursor uint64, count int,
+	substitute func([]byte, keys.Summary) []byte, fn func(element, value []byte) error,
+) (next uint64, err error) {
 	if cursor >= 1<<cursorBits {
 		return 0, nil
 	}
 	const shift = 32 - cursorBits
-	r := engine.SubRange{From: binary.BigEndian.AppendUint32(slices.Clone(prefix), uint32(cursor<<shift)), To: prefixEnd(prefix)}
+	r := engine.SubRange{From: binary.BigEndian.AppendUint32(slices.Clone(prefix), uint32(cursor<<shift)), To: prefixEnd(prefix), Substitute: substitute}
 	elementAt := len(prefix) + 4
 	n, bucket := 0, cursor
 	var failed error

@@ -296,7 +296,7 @@ func (s *Set) Scan(cursor uint64, count int, fn func(member []byte) error) (next
 // sub-keys of the prefetched members.
 func (s *Set) walk(from []byte, fn func(sub []byte) bool) error {
 	if s.timed != nil {
-		return s.timed.walkSpread(from, func(sub []byte, _ *storedField) bool { return fn(sub) })
+		return s.timed.walkSpread(from, nil, func(sub []byte, _ *storedField) bool { return fn(sub) })
 	}
 	prefetched, more, bad := s.prefetched, true, false
 	var buf []byte

@@ -228,7 +228,7 @@ func (s *Set) AddWithExpiry(members [][]byte, at int64, keep bool) (done SetAddR
 	h := s.timed
 	h.Expect(len(members))
 	for _, m := range members {
-		old, had, err := h.find(m)
+		old, had, err := h.find(m, engine.NeedValue)
 		if err != nil {
 			return done, err
 		}
@@ -322,7 +322,7 @@ func (u expiryScored) walkHashed(from []byte, fn func(sub []byte, score float64)
 	if u.timed == nil {
 		return u.walk(from, func(sub []byte) bool { return fn(sub, noExpiryScore) })
 	}
-	return u.timed.walkSpread(from, func(sub []byte, f *storedField) bool { return fn(sub, scoreOf(f.expireAt)) })
+	return u.timed.walkSpread(from, nil, func(sub []byte, f *storedField) bool { return fn(sub, scoreOf(f.expireAt)) })
 }
 
 func allExpiryScored(sets []*Set) []expiryScored {

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 
+	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/engine/keys"
 )
 
@@ -117,14 +118,27 @@ func (s *Stream) Entry(id StreamID) (f Fields, ok bool, err error) {
 }
 
 // entry returns the stored value of an entry.
-func (s *Stream) entry(id StreamID) (value []byte, ok bool, err error) {
-	if !s.spans(id) {
+func (s *Stream) entry(id StreamID) (value []byte, ok bool, err error) { return s.lookUp(id, false) }
+
+// blankEntry is like entry, but only the length of the value is valid.
+func (s *Stream) blankEntry(id StreamID) (value []byte, ok bool, err error) {
+	return s.lookUp(id, true)
+}
+
+func (s *Stream) lookUp(id StreamID, blank bool) (value []byte, ok bool, err error) {
+	switch point := id.Compare(s.maxRangeDeleted) > 0; {
+	case !s.spans(id):
 		return nil, false, nil
-	}
-	if id.Compare(s.maxRangeDeleted) > 0 {
+	case point && blank:
+		return s.txn.GetSubBlank(s.key.Slot, s.rec.ID, streamKey(streamEntries, id))
+	case point:
 		return s.get(streamKey(streamEntries, id))
 	}
-	err = s.walk(streamRange(streamEntries, id, id), false, func(_, v []byte) bool {
+	r := streamRange(streamEntries, id, id)
+	if blank {
+		r.Substitute = engine.Blank
+	}
+	err = s.walk(r, false, func(_, v []byte) bool {
 		value, ok = bytes.Clone(v), true
 		return false
 	})
@@ -205,8 +219,19 @@ func (s *Stream) rawRange(from, to StreamID, reverse bool, fn func(id StreamID, 
 
 // walkIDs calls fn for each sub-key of a kind with an ID in [from, to].
 func (s *Stream) walkIDs(kind byte, from, to StreamID, reverse bool, fn func(id StreamID, value []byte) bool) error {
+	return s.walkIDRange(streamRange(kind, from, to), reverse, fn)
+}
+
+// walkBlankEntries is like walkIDs for the entries, but only the lengths of the values are valid.
+func (s *Stream) walkBlankEntries(from, to StreamID, reverse bool, fn func(id StreamID, value []byte) bool) error {
+	r := streamRange(streamEntries, from, to)
+	r.Substitute = engine.Blank
+	return s.walkIDRange(r, reverse, fn)
+}
+
+func (s *Stream) walkIDRange(r engine.SubRange, reverse bool, fn func(id StreamID, value []byte) bool) error {
 	var bad error
-	err := s.walk(streamRange(kind, from, to), reverse, func(sub, value []byte) bool {
+	err := s.walk(r, reverse, func(sub, value []byte) bool {
 		id, ok := keyID(sub)
 		if !ok || len(sub) != 17 {
 			bad = errStream
@@ -249,7 +274,7 @@ type deletion struct {
 // delete deletes the entry with the given ID and reports whether it existed.
 func (d *deletion) delete(id StreamID) (ok bool, err error) {
 	s := d.s
-	value, ok, err := s.entry(id)
+	value, ok, err := s.blankEntry(id)
 	if !ok || err != nil {
 		return false, err
 	}
@@ -291,7 +316,7 @@ func (s *Stream) findEnds(firstDeleted, topDeleted bool) (err error) {
 // range must not be empty.
 func (s *Stream) boundaryID(from, to StreamID, reverse bool) (edge StreamID, err error) {
 	found := false
-	err = s.walkIDs(streamEntries, from, to, reverse, func(id StreamID, _ []byte) bool {
+	err = s.walkBlankEntries(from, to, reverse, func(id StreamID, _ []byte) bool {
 		edge, found = id, true
 		return false
 	})

@@ -114,7 +114,7 @@ func (s *Stream) DeleteReferenced(ids []StreamID, references References, fn func
 		if err := d.beforeID(i); err != nil {
 			return err
 		}
-		_, there, err := s.entry(id)
+		_, there, err := s.blankEntry(id)
 		if err != nil {
 			return err
 		}

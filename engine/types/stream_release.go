@@ -29,7 +29,7 @@ func (g *Group) Release(id StreamID, force bool, count func(was uint64) uint64) 
 		if !force {
 			return false, nil
 		}
-		if _, there, err := g.s.entry(id); err != nil || !there {
+		if _, there, err := g.s.blankEntry(id); err != nil || !there {
 			return false, err
 		}
 		old = nil

@@ -198,7 +198,7 @@ type frontEntry struct {
 // frontEntries returns up to limit entries in [from, to], stopping before the first for which
 // retain returns true.
 func (s *Stream) frontEntries(from, to StreamID, limit int, retain func(StreamID) bool) (batch []frontEntry, err error) {
-	err = s.walkIDs(streamEntries, from, to, false, func(id StreamID, value []byte) bool {
+	err = s.walkBlankEntries(from, to, false, func(id StreamID, value []byte) bool {
 		if retain != nil && retain(id) {
 			return false
 		}

@@ -42,6 +42,16 @@ func OpenString(t *engine.Txn, k engine.Key) (s String, err error) {
 	return s, err
 }
 
+// StringLen returns the length of the string at k, which is 0 if k does not exist, or ErrWrongType.
+// Unlike OpenString, it avoids reading the value.
+func StringLen(t *engine.Txn, k engine.Key) (int64, error) {
+	info, found, err := t.Stat(k, engine.NeedSize)
+	if found && info.Type != keys.TypeString {
+		return 0, ErrWrongType
+	}
+	return info.Bytes, err
+}
+
 // Exists reports whether the key exists. A missing string reads as empty.
 func (s *String) Exists() bool { return s.found }
 

@@ -42,7 +42,7 @@ func (z *ZSet) Scan(cursor uint64, count int, fn func(Scored)) (next uint64, err
 	if !z.spread() || z.flag(zsetListpack) {
 		return 0, z.Walk(Span{}, false, 0, -1, func(e Scored) bool { fn(e); return true })
 	}
-	return scanBuckets(z.txn, z.key.Slot, z.rec.ID, []byte{zsetMembers}, cursor, count, func(member, stored []byte) error {
+	return scanBuckets(z.txn, z.key.Slot, z.rec.ID, []byte{zsetMembers}, cursor, count, nil, func(member, stored []byte) error {
 		score, ok := decodeScore(stored)
 		if !ok {
 			return z.corrupt("score")

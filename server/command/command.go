@@ -54,6 +54,11 @@ type Command struct {
 	// so, the value counts toward the request's weight (see MaxWeight). A nil Long means false for
 	// commands flagged Fast or Quick, and true for all others.
 	Long func(args [][]byte, rec engine.Record) bool
+	// Need returns what a request reads of its keys' records, so that dispatch fetches no more. A
+	// nil Need means engine.NeedValue.
+	Need func(args [][]byte) engine.Need
+	// ElementNeed is what a command with the flag OneElement reads of its element.
+	ElementNeed engine.Need
 	// ScanMemory returns the bytes that a request needs to read the keyspace from disk.
 	ScanMemory func(args [][]byte) int64
 	// Probe, if set, lets the event loop fetch the sub-keys that a request for one key is about to

@@ -57,8 +57,8 @@ func (c *Ctx) Peek(k engine.Key, classes engine.EventClass) KeyState {
 	if !c.Txn.WantsEvents(classes) {
 		return KeyState{}
 	}
-	rec, found, _ := c.Txn.Get(k) // the write reports the error
-	return KeyState{found, rec.Type}
+	old, found, _ := c.Txn.Stat(k, engine.NeedExpiry) // the write needs as much, and reports the error
+	return KeyState{found, old.Type}
 }
 
 // EmitOverwritten emits the events for a key that now has a value of the given type.

@@ -49,7 +49,7 @@ func TestSurveyReadsOnlyMatchingValues(t *testing.T) {
 		c.Do("SET", strconv.Itoa(i), strings.Repeat("v", 4000))
 	}
 	for pattern, complete := range map[string]bool{"*": false, "7": true} {
-		v := c.Do("CAIRN.KEYS", "SCAN", "0", strconv.FormatUint(keys.CursorEnd, 10), "MATCH", pattern)
+		v := c.Do("CAIRN.KEYS", "SCAN", "0", strconv.FormatUint(keys.CursorEnd, 10), "MATCH", pattern, "PAYLOADS")
 		next, examined, found := v.Elems[1].Int(), v.Elems[3].Int(), len(v.Elems[11].Elems)
 		if (next == int64(keys.CursorEnd)) != complete || complete && (examined != n || found != 1) {
 			t.Errorf("MATCH %s: got %d of %d keys and cursor %d", pattern, found, examined, next)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/cairndb/cairn/engine/internal/storeerr"
 	"github.com/cairndb/cairn/engine/internal/tables"
+	"github.com/cairndb/cairn/engine/keys"
 )
 
 // Iter iterates over ranges of stored keys. It reads the table files directly for as long as that
@@ -92,6 +93,29 @@ func (it *Iter) Value() ([]byte, error) {
 	}
 	value, err := it.pebble.ValueAndErr()
 	return value, storeerr.Wrap(err)
+}
+
+// Summary describes the current value if it is separated.
+func (it *Iter) Summary() keys.Summary {
+	if it.Direct != nil {
+		return it.Direct.Summary()
+	}
+	return Summary(it.pebble)
+}
+
+// Summary is like Iter.Summary, for a positioned Pebble iterator.
+func Summary(it *pebble.Iterator) keys.Summary {
+	value := it.LazyValue()
+	attribute, separated := value.TryGetShortAttribute()
+	if !separated {
+		return keys.Summary{}
+	}
+	return keys.Summary{Len: uint32(value.Len()), Attribute: keys.Attribute(attribute)}
+}
+
+// attributeOf implements pebble.ShortAttributeExtractor.
+func attributeOf(key []byte, _ int, value []byte) (pebble.ShortAttribute, error) {
+	return pebble.ShortAttribute(keys.AttributeOf(key, value)), nil
 }
 
 // Error returns the error that has ended the iteration, if any.

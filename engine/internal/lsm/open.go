@@ -97,6 +97,7 @@ func (d *DB) pebbleOptions() *pebble.Options {
 	d.scheduler.Store(compaction.NewScheduler(d.o.Compactions, d.CompactionLoad))
 	po.Experimental.CompactionScheduler = d.scheduler.Load()
 	po.Experimental.ValueSeparationPolicy = d.valueSeparationPolicy
+	po.Experimental.ShortAttributeExtractor = attributeOf
 	po.Experimental.SpanPolicyFunc = d.spanPolicy
 	// A queued excision that hits a bad block would make every later flush fail.
 	po.Experimental.DisableIngestAsFlushable = func() bool { return true }

@@ -7,6 +7,7 @@ import (
 	"github.com/cairndb/cairn/engine/internal/btree"
 	"github.com/cairndb/cairn/engine/internal/lsm"
 	"github.com/cairndb/cairn/engine/internal/writeset"
+	"github.com/cairndb/cairn/engine/keys"
 )
 
 // Iter iterates over the sub-keys of an id in [from, to), as a transaction sees them. It merges
@@ -275,6 +276,14 @@ func (w *Iter) Value() ([]byte, error) {
 	v, err := s.store.Value()
 	s.found(w, err == nil) // the key may have moved to another buffer
 	return v, err
+}
+
+// Summary describes the current value if Value would read it from a blob file.
+func (w *Iter) Summary() keys.Summary {
+	if store := w.sources[w.at].store; store != nil {
+		return store.Summary()
+	}
+	return keys.Summary{}
 }
 
 func (s *subSource) first(w *Iter) {

@@ -7,11 +7,13 @@ import (
 	"io"
 
 	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/sstable/blob"
 	"github.com/cockroachdb/pebble/v2/sstable/block"
 	"github.com/cockroachdb/pebble/v2/sstable/colblk"
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/cairndb/cairn/engine/internal/diskio"
+	"github.com/cairndb/cairn/engine/keys"
 )
 
 // This file depends on Pebble's columnar block formats, which its table format versions fix. Pebble
@@ -167,6 +169,15 @@ func (e entry) status() Status {
 		return Absent
 	}
 	return Unknown
+}
+
+// summary returns the zero Summary unless the value is in a blob file.
+func (e entry) summary() keys.Summary {
+	if !e.external || !block.ValuePrefix(e.value[0]).IsBlobValueHandle() {
+		return keys.Summary{}
+	}
+	preface, _ := blob.DecodeInlineHandlePreface(e.value[1:])
+	return keys.Summary{Len: preface.ValueLen, Attribute: keys.Attribute(block.ValuePrefix(e.value[0]).ShortAttribute())}
 }
 
 // dataBlock holds the decoded columns of a data block.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/cairndb/cairn/engine/internal/btree"
 	"github.com/cairndb/cairn/engine/internal/diskio"
+	"github.com/cairndb/cairn/engine/keys"
 )
 
 // Status is the state of a Lookup.
@@ -26,6 +27,8 @@ const (
 	Found
 	// NeedsRead means that the lookup continues with Prepare and Continue, or with a Reader.
 	NeedsRead
+	// Skipped means that the key exists, and that Lookup.Summary describes its value.
+	Skipped
 )
 
 // MaxBlock bounds the blocks that lookups read. Larger ones hold one large value, whose size
@@ -40,6 +43,9 @@ type Lookup struct {
 	Request diskio.Request
 	// Keep makes Continue cache its blocks.
 	Keep bool
+	// Skip selects the separated values at whose handles the lookup ends.
+	Skip    keys.Skip
+	Summary keys.Summary
 
 	set  *Set
 	view *view
@@ -295,10 +301,14 @@ func (l *Lookup) searchBlock(data []byte) Status {
 	if status := e.status(); status != Found {
 		return status
 	}
-	if e.external {
-		return l.followHandle(e.value)
+	if !e.external {
+		return l.found(e.value)
 	}
-	return l.found(e.value)
+	if summary := e.summary(); l.Skip.Has(summary) {
+		l.Summary = summary
+		return Skipped
+	}
+	return l.followHandle(e.value)
 }
 
 // followHandle continues in the blob file that holds the value.

@@ -9,6 +9,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/sstable/block"
 	"github.com/cockroachdb/pebble/v2/sstable/colblk"
+
+	"github.com/cairndb/cairn/engine/keys"
 )
 
 // Range iterates over sub-keys of one id, in either direction. It reflects every batch for which
@@ -295,6 +297,12 @@ func (it *Range) Value() (value []byte, ok bool) {
 		return it.entry.value, true
 	}
 	return it.separatedValue()
+}
+
+// Summary describes the current value if it is separated.
+func (it *Range) Summary() keys.Summary {
+	defer it.recoverFailure()
+	return it.entry.summary()
 }
 
 // cachedChunks is the number of values of an entire range whose blocks are cached. The rest of a

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/sstable/block"
+
+	"github.com/cairndb/cairn/engine/keys"
 )
 
 // Reader performs the reads of one goroutine. It reads adjacent blocks of sub-keys with
@@ -181,13 +183,13 @@ func (r *Reader) Advance(l *Lookup) (status Status) {
 
 // Preload prepares for lookups of n sub-keys whose blocks are close together. It returns false if
 // they are scattered, in which case concurrent reads are faster.
-func (r *Reader) Preload(s *Set, n int, key func(i int) []byte) bool {
+func (r *Reader) Preload(s *Set, n int, skip keys.Skip, key func(i int) []byte) bool {
 	// The second round reads the separated values that the first has located.
 	for range 2 {
 		var plan readPlan
 		separated := false
 		for i := range n {
-			var l Lookup
+			l := Lookup{Skip: skip}
 			if l.Start(s, key(i)) != NeedsRead || r.Advance(&l) != NeedsRead {
 				continue
 			}

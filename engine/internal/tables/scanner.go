@@ -20,7 +20,7 @@ type Scanner struct {
 	// AllDatabases makes Scan ignore its argument db.
 	AllDatabases bool
 	// SkipValue, if not nil, reports whether Scan passes nil instead of reading a separated value.
-	SkipValue func(key []byte) bool
+	SkipValue func(key []byte, s keys.Summary) bool
 	// KeepPosition speeds up calls for ascending ranges. The Scanner then retains the metadata of
 	// the files until Release.
 	KeepPosition bool
@@ -179,7 +179,7 @@ func (sc *Scanner) value(c *runCursor) (value []byte, live bool, err error) {
 		return nil, false, nil
 	case !e.external:
 		return e.value, true, nil
-	case sc.SkipValue != nil && sc.SkipValue(sc.key):
+	case sc.SkipValue != nil && sc.SkipValue(sc.key, e.summary()):
 		return nil, true, nil
 	}
 	at, err := sc.view.locateBlob(c.spans[0].span, e.value)

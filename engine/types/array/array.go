@@ -102,6 +102,14 @@ func (a *Array) Get(index uint64) (value []byte, found bool, err error) {
 	return a.txn.GetSub(a.key.Slot, a.header.ID, a.subKey(index))
 }
 
+// getBlank is like Get for a spread array, but only the length of the value is valid.
+func (a *Array) getBlank(index uint64) (value []byte, found bool, err error) {
+	if index >= a.length || a.stale(index) {
+		return a.Get(index)
+	}
+	return a.txn.GetSubBlank(a.key.Slot, a.header.ID, a.subKey(index))
+}
+
 // Preload prepares for reads or writes of n indexes, so that their disk reads overlap.
 func (a *Array) Preload(n int, index func(i int) uint64) {
 	if n > 1 && a.spread() {
@@ -123,7 +131,7 @@ func (a *Array) Set(index uint64, value []byte) (created bool, err error) {
 			return false, err
 		}
 	}
-	old, found, err := a.Get(index)
+	old, found, err := a.getBlank(index)
 	if err != nil {
 		return false, err
 	}

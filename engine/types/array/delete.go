@@ -20,7 +20,7 @@ func (a *Array) Delete(index uint64) (bool, error) {
 		removed, err := a.splice(index, index, nil, false)
 		return removed > 0, err
 	}
-	old, found, err := a.Get(index)
+	old, found, err := a.getBlank(index)
 	if !found {
 		return false, err
 	}
@@ -45,7 +45,7 @@ func (a *Array) DeleteRange(r Range) (n uint64, err error) {
 	var indexes []uint64
 	var size, last uint64
 	limit := max(maxPointDeletes-a.deletes, minRangeDelete)
-	err = a.Each(Range{lo, hi}, func(index uint64, value []byte) bool {
+	err = a.each(Range{lo, hi}, engine.SubRange{Substitute: engine.Blank}, func(index uint64, value []byte) bool {
 		if len(indexes) < limit {
 			indexes = append(indexes, index)
 		}

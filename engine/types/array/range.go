@@ -39,12 +39,12 @@ func (m *Meta) Covers(r Range) bool {
 // Each calls fn for the elements in r, in the order of r, until fn returns false. The value is
 // valid only during the call, and fn must not write.
 func (a *Array) Each(r Range, fn func(index uint64, value []byte) bool) error {
-	return a.each(r, false, fn)
+	return a.each(r, engine.SubRange{}, fn)
 }
 
 // EachIndex is like Each, but does not read the values.
 func (a *Array) EachIndex(r Range, fn func(index uint64) bool) error {
-	return a.each(r, true, func(index uint64, _ []byte) bool { return fn(index) })
+	return a.each(r, engine.SubRange{KeysOnly: true}, func(index uint64, _ []byte) bool { return fn(index) })
 }
 
 // Step runs the transaction's OnStep function. Only an iteration can do that, so Step iterates over
@@ -69,7 +69,8 @@ func (a *Array) CountIn(r Range) (n uint64, err error) {
 	return n, err
 }
 
-func (a *Array) each(r Range, keysOnly bool, fn func(index uint64, value []byte) bool) error {
+// each is like Each, with the options of subs.
+func (a *Array) each(r Range, subs engine.SubRange, fn func(index uint64, value []byte) bool) error {
 	lo, hi := r.Bounds()
 	if lo >= a.length {
 		return nil
@@ -78,8 +79,8 @@ func (a *Array) each(r Range, keysOnly bool, fn func(index uint64, value []byte)
 	if !a.spread() {
 		return a.eachPacked(lo, hi, r.Descends(), fn)
 	}
-	subs := subRange(lo, hi)
-	subs.KeysOnly = keysOnly
+	bounds := subRange(lo, hi)
+	subs.From, subs.To = bounds.From, bounds.To
 	corrupt := false
 	err := a.txn.WalkSub(a.key.Slot, a.header.ID, subs, r.Descends(), func(sub, value []byte) bool {
 		corrupt = len(sub) != indexLen

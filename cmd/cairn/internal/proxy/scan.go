@@ -28,6 +28,8 @@ type scanner struct {
 	pattern, typ []byte
 	typed        bool // TYPE was given; an empty type selects no key
 	found        [][]byte
+	// allFields is set once a node of 1.0.0-rc.1 or earlier has rejected the option FIELDS.
+	allFields bool
 }
 
 func slotScanner(slot int, pattern []byte) *scanner {
@@ -132,6 +134,14 @@ func (sc *scanner) slot() int {
 	return int(slot)
 }
 
+// fields returns how many fields of each key the scan needs: the name, and possibly the type.
+func (sc *scanner) fields() int {
+	if sc.typed {
+		return 2
+	}
+	return 1
+}
+
 // scanStep advances with CAIRN.KEYS SCAN, for which the node checks that it serves the range.
 func (s *session) scanStep(sc *scanner, o *op) error {
 	source, err := s.survey(sc, o, sc.end)
@@ -151,7 +161,7 @@ func (s *session) scanStep(sc *scanner, o *op) error {
 		next = min(next, uint64(step["next"].int()))
 		sc.count -= step["examined"].int()
 		for _, entry := range step["keys"].elements() {
-			if e := entry.elements(); len(e) > 1 && (!sc.typed || bytes.EqualFold(e[1].text(), sc.typ)) {
+			if e := entry.elements(); len(e) >= sc.fields() && (!sc.typed || bytes.EqualFold(e[1].text(), sc.typ)) {
 				names = append(names, e[0].text())
 			}
 		}
@@ -189,12 +199,19 @@ func (s *session) survey(sc *scanner, o *op, to uint64, options ...string) (map[
 	o.args = words("CAIRN.KEYS", "SCAN", strconv.FormatUint(sc.cursor, 10), strconv.FormatUint(to, 10),
 		"COUNT", strconv.FormatInt(sc.count, 10), "MATCH")
 	o.args = append(append(o.args, sc.pattern), words(options...)...)
+	if !sc.allFields {
+		o.args = append(o.args, words("FIELDS", strconv.Itoa(sc.fields()))...)
+	}
 	if err := s.attempt(o); err != nil {
 		return nil, err
 	}
 	v, err := s.take(o)
 	if err != nil {
 		return nil, err
+	}
+	if !sc.allFields && bytes.HasPrefix(v, []byte("-"+resp.ErrSyntax)) {
+		sc.allFields = true
+		return s.survey(sc, o, to, options...)
 	}
 	fields := v.fields()
 	if bytes.HasPrefix(v, []byte("-NOPERM")) || bytes.HasPrefix(v, []byte("-ERR unknown")) || fields["denied"].int() > 0 {

@@ -139,7 +139,7 @@ func hsetex(c *command.Ctx) {
 	}
 	if o.IfAll || o.IfNone {
 		for i := 0; i < len(o.pairs); i += 2 {
-			_, found, err := h.Get(o.pairs[i])
+			found, err := h.Has(o.pairs[i])
 			if err == nil && !found {
 				err = h.Purge(o.pairs[i])
 			}

@@ -59,7 +59,7 @@ func hsetnx(c *command.Ctx) {
 	if !ok {
 		return
 	}
-	_, found, err := h.Get(c.Args[2])
+	found, err := h.Has(c.Args[2])
 	if err == nil && !found {
 		_, err = h.Set(c.Args[2], c.Args[3], false)
 	}
@@ -74,9 +74,13 @@ func hsetnx(c *command.Ctx) {
 }
 
 func hget(c *command.Ctx) {
-	value, found, ok := oneField(c)
-	switch {
-	case !ok:
+	h, ok := hash(c)
+	if !ok {
+		return
+	}
+	switch value, found, err := h.Get(c.Args[2]); {
+	case err != nil:
+		c.Fail(err)
 	case found:
 		c.Out.Bulk(value)
 	default:
@@ -140,6 +144,9 @@ func eachField(c *command.Ctx, names, values bool) {
 	} else {
 		c.Out.Array(int(n))
 	}
+	if !values {
+		h.OmitValues(types.AllFields)
+	}
 	c.StreamReply()
 	err = h.Each(func(field, value []byte) bool {
 		if names {
@@ -164,25 +171,22 @@ func hlen(c *command.Ctx) {
 }
 
 func hexists(c *command.Ctx) {
-	if _, found, ok := oneField(c); ok {
+	h, ok := hash(c)
+	if !ok {
+		return
+	}
+	if found, err := h.Has(c.Args[2]); c.Succeeded(err) {
 		c.ReplyBool(found)
 	}
 }
 
 func hstrlen(c *command.Ctx) {
-	if value, _, ok := oneField(c); ok {
-		c.Out.Int(int64(len(value)))
-	}
-}
-
-// oneField returns the field args[2] of the hash at args[1]. If ok is false, it has replied.
-func oneField(c *command.Ctx) (value []byte, found, ok bool) {
 	h, ok := hash(c)
 	if !ok {
-		return nil, false, false
+		return
 	}
-	value, found, err := h.Get(c.Args[2])
-	return value, found, c.Succeeded(err)
+	n, err := h.ValueLen(c.Args[2])
+	c.ReplyInt(int64(n), err)
 }
 
 func hdel(c *command.Ctx) {
@@ -285,6 +289,8 @@ func hscan(c *command.Ctx) {
 	case !s.Options():
 		return
 	}
+	h.OmitValues(func(field []byte) bool { return s.NoValues || !s.Selects(field) })
+	defer h.OmitValues(nil) // the handle outlives the request
 	s.Reply(h.Scan(s.Cursor, s.Count, func(field, value []byte) {
 		if !s.Selects(field) {
 			return
@@ -349,6 +355,9 @@ func randomFields(c *command.Ctx, n int64, withValues bool) {
 	if err != nil {
 		c.Fail(err)
 		return
+	}
+	if !withValues {
+		h.OmitValues(types.AllFields)
 	}
 	reply := randomReply{c: c, pairs: withValues}
 	begin := len(c.Out.Buf)

@@ -1,6 +1,7 @@
 package hashcmd
 
 import (
+	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/server/command"
 	"github.com/cairndb/cairn/server/command/arg"
 	"github.com/cairndb/cairn/server/internal/handlers/collection"
@@ -21,7 +22,7 @@ var hashCommands = []*command.Command{
 		},
 	},
 	{
-		Name: "hexists", Arity: 3, Flags: command.ReadOnly | command.Fast | command.OneElement, Run: hexists,
+		Name: "hexists", Arity: 3, Flags: command.ReadOnly | command.Fast | command.OneElement, Run: hexists, ElementNeed: engine.NeedExistence,
 		Group: "hash", Since: "2.0.0", Complexity: "O(1)",
 		Categories: []string{"hash"},
 		Summary:    "Checks whether a hash has a field.",
@@ -180,7 +181,7 @@ var hashCommands = []*command.Command{
 		},
 	},
 	{
-		Name: "hset", Arity: -4, Flags: command.Write | command.DenyOOM | command.Fast | command.OneElement, Run: hset,
+		Name: "hset", Arity: -4, Flags: command.Write | command.DenyOOM | command.Fast | command.OneElement, Run: hset, ElementNeed: engine.NeedExpiry,
 		Group: "hash", Since: "2.0.0", Complexity: fieldsComplexity,
 		Categories: []string{"hash"},
 		Summary:    "Sets fields of a hash.",
@@ -218,7 +219,7 @@ var hashCommands = []*command.Command{
 		},
 	},
 	{
-		Name: "hstrlen", Arity: 3, Flags: command.ReadOnly | command.Fast | command.OneElement, Run: hstrlen,
+		Name: "hstrlen", Arity: 3, Flags: command.ReadOnly | command.Fast | command.OneElement, Run: hstrlen, ElementNeed: engine.NeedSize,
 		Group: "hash", Since: "3.2.0", Complexity: "O(1)",
 		Categories: []string{"hash"},
 		Summary:    "Returns the length of a hash field's value.",

@@ -147,7 +147,7 @@ func fullestSlots(c *command.Ctx, db uint8) (all []slotSize) {
 
 func (b *bigKeys) consider(name []byte, r engine.Record) {
 	b.seen++
-	size := storedBytes(name, &r)
+	size := storedBytes(name, int64(len(r.Value))+int64(r.Spread()))
 	if size <= b.threshold {
 		return
 	}

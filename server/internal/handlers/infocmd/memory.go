@@ -21,7 +21,7 @@ var memoryCommands = []*command.Command{{
 	Name: "memory", Arity: -2, Flags: command.Unlocked, Group: "server", Since: "4.0.0", Complexity: "Depends on subcommand.",
 	Summary: "Reports and manages memory usage.",
 	Sub: []*command.Command{
-		{Name: "memory|usage", Arity: -3, Flags: command.ReadOnly | command.Quick | command.NoTouch, Run: memoryUsage,
+		{Name: "memory|usage", Arity: -3, Flags: command.ReadOnly | command.Quick | command.NoTouch, Run: memoryUsage, Need: command.NeedsSize,
 			Keys:  []command.KeySpec{{Flags: []string{"RO"}, BeginIndex: 2, Step: 1}},
 			Group: "server", Since: "4.0.0", Complexity: "O(1)",
 			Summary: "Estimates the size of a key and its value in bytes.",
@@ -74,20 +74,20 @@ func memoryUsage(c *command.Ctx) {
 			return
 		}
 	}
-	r, ok, err := c.Txn.Get(c.Key(2))
+	info, ok, err := c.Txn.Stat(c.Key(2), engine.NeedSize)
 	switch {
 	case err != nil:
 		c.Fail(err)
 	case !ok:
 		c.Out.Null()
 	default:
-		c.Out.Int(storedBytes(c.Args[2], &r))
+		c.Out.Int(storedBytes(c.Args[2], info.Bytes))
 	}
 }
 
 // storedBytes returns the size of a key and its value in the store, before compression.
-func storedBytes(name []byte, r *engine.Record) int64 {
-	return int64(recordOverhead+len(name)+len(r.Value)) + int64(r.Spread())
+func storedBytes(name []byte, valueBytes int64) int64 {
+	return int64(recordOverhead+len(name)) + valueBytes
 }
 
 // totalMemory returns the machine's memory in bytes, or 0 if it is unknown.

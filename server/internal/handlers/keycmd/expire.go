@@ -1,6 +1,7 @@
 package keycmd
 
 import (
+	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/engine/types"
 	"github.com/cairndb/cairn/server/command"
 	"github.com/cairndb/cairn/server/internal/handlers/expiry"
@@ -81,16 +82,16 @@ func pexpiretime(c *command.Ctx) { replyExpiry(c, 1, true) }
 // replyExpiry replies with a key's TTL or absolute expiry time, rounded to units of unit
 // milliseconds. It replies -1 if the key has no expiry and -2 if it does not exist.
 func replyExpiry(c *command.Ctx, unit int64, absolute bool) {
-	rec, found, err := c.Txn.Get(c.Key(1))
+	info, found, err := c.Txn.Stat(c.Key(1), engine.NeedExpiry)
 	switch {
 	case err != nil:
 		c.Fail(err)
 	case !found:
 		c.Out.Int(-2)
-	case rec.ExpireAt == 0:
+	case info.ExpireAt == 0:
 		c.Out.Int(-1)
 	default:
-		ms := rec.ExpireAt
+		ms := info.ExpireAt
 		if !absolute {
 			ms = max(ms-c.Txn.Now(), 0)
 		}

@@ -29,7 +29,7 @@ func del(c *command.Ctx) {
 func exists(c *command.Ctx) {
 	n := int64(0)
 	for i := 1; i < len(c.Args); i++ {
-		_, found, err := c.Txn.Get(c.Key(i))
+		_, found, err := c.Txn.Stat(c.Key(i), engine.NeedExistence)
 		if err != nil {
 			c.Fail(err)
 			return
@@ -42,12 +42,12 @@ func exists(c *command.Ctx) {
 }
 
 func typeCommand(c *command.Ctx) {
-	rec, found, err := c.Txn.Get(c.Key(1))
+	info, found, err := c.Txn.Stat(c.Key(1), engine.NeedSize)
 	switch {
 	case err != nil:
 		c.Fail(err)
 	case found:
-		c.Out.Simple(types.TypeName(rec.Type))
+		c.Out.Simple(types.TypeName(info.Type))
 	default:
 		c.Out.Simple(types.TypeName(keys.TypeNone))
 	}

@@ -20,7 +20,7 @@ var genericCommands = []*command.Command{
 		},
 	},
 	{
-		Name: "del", Arity: -2, Flags: command.Write | command.Quick, Run: del,
+		Name: "del", Arity: -2, Flags: command.Write | command.Quick, Run: del, Need: command.NeedsExpiry,
 		Group: "generic", Since: "1.0.0", Complexity: "O(N) where N is the number of keys; the space of large values is reclaimed in the background",
 		Categories: []string{"keyspace"},
 		Summary:    "Deletes keys.",
@@ -31,7 +31,7 @@ var genericCommands = []*command.Command{
 		Tips: []string{"request_policy:multi_shard", "response_policy:agg_sum"},
 	},
 	{
-		Name: "exists", Arity: -2, Flags: command.ReadOnly | command.Fast | command.NoTouch, Run: exists,
+		Name: "exists", Arity: -2, Flags: command.ReadOnly | command.Fast | command.NoTouch, Run: exists, Need: command.NeedsExistence,
 		Group: "generic", Since: "1.0.0", Complexity: "O(N) where N is the number of keys to check.",
 		Categories: []string{"keyspace"},
 		Summary:    "Counts how many of the given keys exist.",
@@ -69,7 +69,7 @@ var genericCommands = []*command.Command{
 		History: [][2]string{{"7.0.0", "Added options: `NX`, `XX`, `GT` and `LT`."}},
 	},
 	{
-		Name: "expiretime", Arity: 2, Flags: command.ReadOnly | command.Fast | command.NoTouch, Run: expiretime,
+		Name: "expiretime", Arity: 2, Flags: command.ReadOnly | command.Fast | command.NoTouch, Run: expiretime, Need: command.NeedsExpiry,
 		Group: "generic", Since: "7.0.0", Complexity: "O(1)",
 		Categories: []string{"keyspace"},
 		Summary:    "Returns a key's expiry as a Unix time in seconds.",
@@ -193,7 +193,7 @@ var genericCommands = []*command.Command{
 		History: [][2]string{{"7.0.0", "Added options: `NX`, `XX`, `GT` and `LT`."}},
 	},
 	{
-		Name: "pexpiretime", Arity: 2, Flags: command.ReadOnly | command.Fast | command.NoTouch, Run: pexpiretime,
+		Name: "pexpiretime", Arity: 2, Flags: command.ReadOnly | command.Fast | command.NoTouch, Run: pexpiretime, Need: command.NeedsExpiry,
 		Group: "generic", Since: "7.0.0", Complexity: "O(1)",
 		Categories: []string{"keyspace"},
 		Summary:    "Returns a key's expiry as a Unix time in milliseconds.",
@@ -203,7 +203,7 @@ var genericCommands = []*command.Command{
 		},
 	},
 	{
-		Name: "pttl", Arity: 2, Flags: command.ReadOnly | command.Fast | command.NoTouch, Run: pttl,
+		Name: "pttl", Arity: 2, Flags: command.ReadOnly | command.Fast | command.NoTouch, Run: pttl, Need: command.NeedsExpiry,
 		Group: "generic", Since: "2.6.0", Complexity: "O(1)",
 		Categories: []string{"keyspace"},
 		Summary:    "Returns a key's remaining TTL in milliseconds.",
@@ -259,7 +259,7 @@ var genericCommands = []*command.Command{
 		History: [][2]string{{"6.0.0", "Added the `TYPE` subcommand."}},
 	},
 	{
-		Name: "touch", Arity: -2, Flags: command.ReadOnly | command.Fast | command.Touches, Run: exists,
+		Name: "touch", Arity: -2, Flags: command.ReadOnly | command.Fast | command.Touches, Run: exists, Need: command.NeedsExistence,
 		Group: "generic", Since: "3.2.1", Complexity: "O(N) where N is the number of keys that will be touched.",
 		Categories: []string{"keyspace"},
 		Summary:    "Counts how many of the given keys exist, and marks them as used.",
@@ -270,7 +270,7 @@ var genericCommands = []*command.Command{
 		Tips: []string{"request_policy:multi_shard", "response_policy:agg_sum"},
 	},
 	{
-		Name: "ttl", Arity: 2, Flags: command.ReadOnly | command.Fast | command.NoTouch, Run: ttl,
+		Name: "ttl", Arity: 2, Flags: command.ReadOnly | command.Fast | command.NoTouch, Run: ttl, Need: command.NeedsExpiry,
 		Group: "generic", Since: "1.0.0", Complexity: "O(1)",
 		Categories: []string{"keyspace"},
 		Summary:    "Returns a key's remaining TTL in seconds.",
@@ -282,7 +282,7 @@ var genericCommands = []*command.Command{
 		History: [][2]string{{"2.8.0", "Added the -2 reply."}},
 	},
 	{
-		Name: "type", Arity: 2, Flags: command.ReadOnly | command.Fast | command.NoTouch, Run: typeCommand,
+		Name: "type", Arity: 2, Flags: command.ReadOnly | command.Fast | command.NoTouch, Run: typeCommand, Need: command.NeedsSize,
 		Group: "generic", Since: "1.0.0", Complexity: "O(1)",
 		Categories: []string{"keyspace"},
 		Summary:    "Returns the type of the value at a key.",
@@ -292,7 +292,7 @@ var genericCommands = []*command.Command{
 		},
 	},
 	{
-		Name: "unlink", Arity: -2, Flags: command.Write | command.Fast, Run: del,
+		Name: "unlink", Arity: -2, Flags: command.Write | command.Fast, Run: del, Need: command.NeedsExpiry,
 		Group: "generic", Since: "4.0.0", Complexity: "O(N) where N is the number of keys",
 		Categories: []string{"keyspace"},
 		Summary:    "Deletes keys and reclaims their disk space in the background.",

@@ -96,7 +96,7 @@ func matcher(pattern []byte) func(name []byte) bool {
 
 // Filter returns the filter for the option MATCH.
 func (o *ScanOptions) Filter() engine.ScanFilter {
-	return engine.ScanFilter{Match: o.match, NamesOnly: !o.typed}
+	return engine.ScanFilter{Match: o.match, NamesOnly: !o.typed, TypesOnly: o.typed}
 }
 
 // HasType reports whether the option TYPE selects a key.

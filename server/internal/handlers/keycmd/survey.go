@@ -34,7 +34,9 @@ type step struct {
 	pattern   *glob.Pattern // nil matches all keys
 	importing bool          // read a slot that this node is importing key by key
 	deletable bool          // select the keys that the user may delete instead of read
-	payloads  bool          // SCAN only
+	// The options of SCAN.
+	payloads bool
+	fields   int
 	// The options of USAGE.
 	prefix, separator []byte
 	depth             int
@@ -50,7 +52,7 @@ type step struct {
 // parseStep parses a request that accepts the given options in addition to the common ones. If it
 // fails, it has replied.
 func parseStep(c *command.Ctx, options ...string) (*step, bool) {
-	s := &step{c: c, separator: []byte(":"), depth: 1}
+	s := &step{c: c, separator: []byte(":"), depth: 1, fields: keyFields}
 	s.DB, s.MaxKeys, s.MaxBytes = c.Node.Store.DB(c.DB), defaultStepKeys, maxStepBytes
 	from, ok := c.IntArgInRange(2, 0, int64(keys.CursorEnd)-1, resp.ErrCursor)
 	if !ok {
@@ -117,6 +119,10 @@ func (s *step) setValue(name string, i int) bool {
 	case "count":
 		n, ok := s.c.IntArgAtLeast(i, 1, "ERR COUNT must be positive")
 		s.MaxKeys = int(min(n, maxStepKeys))
+		return ok
+	case "fields":
+		n, ok := s.c.IntArgInRange(i, 1, keyFields, fmt.Sprintf("ERR FIELDS must be between 1 and %d", keyFields))
+		s.fields = int(n)
 		return ok
 	case "depth":
 		n, ok := s.c.IntArgInRange(i, 0, maxDepth, fmt.Sprintf("ERR DEPTH must be between 0 and %d", maxDepth))

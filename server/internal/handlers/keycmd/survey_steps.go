@@ -2,6 +2,7 @@ package keycmd
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"maps"
 	"slices"
@@ -30,7 +31,7 @@ var surveyCommands = []*command.Command{{
 			Name: "cairn.keys|scan", Arity: -4, Flags: surveyFlags, Run: surveyScan, ScanMemory: longScanMemory,
 			Group: "generic", Since: "1.0.0", Complexity: "O(N) where N is the count", Categories: []string{"keyspace"},
 			Summary: "Returns the name, type, expiry time and size of the keys between two SCAN cursors.",
-			Args:    stepArgs(arg.Token("payloads", "PAYLOADS").Opt()),
+			Args:    stepArgs(arg.Token("payloads", "PAYLOADS").Opt(), arg.Integer("fields").After("FIELDS").Opt()),
 			Tips:    []string{"nondeterministic_output"},
 		},
 		{
@@ -65,20 +66,39 @@ func stepArgs(more ...arg.Doc) []arg.Doc {
 	}, more...)
 }
 
-// keyList buffers keys for a reply, each as [name, type, expiry time, bytes, extra].
+// The fields of a key in a reply, numbered from 1.
+const (
+	nameField = iota + 1
+	typeField
+	expiryField
+	bytesField
+	extraField
+	keyFields = extraField
+)
+
+// keyList buffers keys for a reply, each as an array of its fields.
 type keyList struct {
 	out resp.Writer
 	n   int
 }
 
-func (l *keyList) add(k *engine.SurveyedKey, extra []byte) {
+// add adds a key with its first n fields.
+func (l *keyList) add(k *engine.SurveyedKey, n int, extra []byte) {
 	l.n++
-	l.out.Array(5)
+	l.out.Array(n)
 	l.out.Bulk(k.Name)
-	l.out.BulkString(types.TypeName(k.Record.Type))
-	l.out.Int(k.Record.ExpireAt)
-	l.out.Int(k.Bytes)
-	l.out.Bulk(extra)
+	if n >= typeField {
+		l.out.BulkString(types.TypeName(k.Record.Type))
+	}
+	if n >= expiryField {
+		l.out.Int(k.Record.ExpireAt)
+	}
+	if n >= bytesField {
+		l.out.Int(k.Bytes)
+	}
+	if n >= extraField {
+		l.out.Bulk(extra)
+	}
 }
 
 func (l *keyList) writeField(out *resp.Writer, name string) {
@@ -88,12 +108,14 @@ func (l *keyList) writeField(out *resp.Writer, name string) {
 }
 
 // surveyScan implements CAIRN.KEYS SCAN. With PAYLOADS, a key's extra element is its DUMP payload,
-// or empty if the value is stored in sub-keys.
+// or empty if the value is stored in sub-keys. FIELDS n limits the reply to the first n fields of
+// each key, which may save reading its value.
 func surveyScan(c *command.Ctx) {
-	s, ok := parseStep(c, "payloads")
+	s, ok := parseStep(c, "payloads", "fields")
 	if !ok {
 		return
 	}
+	s.Need = s.scanNeed()
 	found := keyList{out: resp.Writer{Meter: c.Txn}}
 	var payload []byte
 	var failure error
@@ -110,7 +132,7 @@ func surveyScan(c *command.Ctx) {
 			c.Txn.ReadSurveyed(k, func() { payload, err = rdb.Dump(payload, c.Txn, k.Key, k.Record, c.MaxString()) })
 		}
 		if err == nil {
-			found.add(k, payload)
+			found.add(k, s.fields, payload)
 		} else if !errors.Is(err, rdb.ErrAllExpired) {
 			failure = err
 		}
@@ -123,6 +145,18 @@ func surveyScan(c *command.Ctx) {
 		s.beginReply(1)
 		found.writeField(&c.Out, "keys")
 	}
+}
+
+func (s *step) scanNeed() engine.Need {
+	switch {
+	case s.payloads:
+		return engine.NeedValue
+	case s.fields == nameField:
+		return engine.NeedExistence
+	case s.fields == typeField:
+		return engine.NeedSize
+	}
+	return engine.NeedExpiry
 }
 
 const (
@@ -141,7 +175,7 @@ func (t *keySum) add(k *engine.SurveyedKey) {
 	t.keys++
 	t.bytes += k.Bytes
 	t.squares += k.Bytes * k.Bytes
-	if k.Record.ExpireAt == 0 {
+	if !k.Expires {
 		t.persistentKeys++
 		t.persistentBytes += k.Bytes
 	}
@@ -182,7 +216,13 @@ func surveyUsage(c *command.Ctx) {
 	var small keySum
 	var largeBytes int64
 	var large, examples keyList
+	var failure error
+	list := func(l *keyList, k *engine.SurveyedKey, extra []byte) {
+		failure = cmp.Or(failure, c.Txn.ReadExpiry(k))
+		l.add(k, keyFields, extra)
+	}
 	groups := map[string]*keySum{}
+	s.Need = engine.NeedSize
 	ok = s.run(nil, func(k *engine.SurveyedKey) {
 		isLarge := k.Bytes >= largeKeyBytes
 		if isLarge {
@@ -194,11 +234,11 @@ func surveyUsage(c *command.Ctx) {
 			return
 		}
 		if examples.n < maxExamples {
-			examples.add(k, nil)
+			list(&examples, k, nil)
 		}
 		group := s.groupOf(k.Name)
 		if isLarge {
-			large.add(k, group)
+			list(&large, k, group)
 			return
 		}
 		sum := groups[string(group)]
@@ -208,7 +248,7 @@ func surveyUsage(c *command.Ctx) {
 		}
 		sum.add(k)
 	})
-	if !ok {
+	if !ok || !c.Succeeded(failure) {
 		return
 	}
 	s.beginReply(5)
@@ -217,9 +257,13 @@ func surveyUsage(c *command.Ctx) {
 	intField(&c.Out, "large-bytes", largeBytes)
 	large.writeField(&c.Out, "large")
 	examples.writeField(&c.Out, "examples")
-	c.Out.BulkString("groups")
-	c.Out.Array(len(groups))
+	writeGroups(&c.Out, groups)
+}
+
+func writeGroups(out *resp.Writer, groups map[string]*keySum) {
+	out.BulkString("groups")
+	out.Array(len(groups))
 	for _, group := range slices.Sorted(maps.Keys(groups)) {
-		groups[group].write(&c.Out, group)
+		groups[group].write(out, group)
 	}
 }

@@ -170,7 +170,7 @@ func msetex(c *command.Ctx) {
 		}
 	}
 	for i := 2; i < end && (o.nx || o.xx); i += 2 {
-		_, found, err := c.Txn.Get(c.Key(i))
+		_, found, err := c.Txn.Stat(c.Key(i), o.need())
 		if err != nil {
 			c.Fail(err)
 			return
@@ -192,11 +192,11 @@ func msetex(c *command.Ctx) {
 // setOne sets one key of MSETEX.
 func setOne(c *command.Ctx, key int, expireAt int64, o setOptions) error {
 	if o.keepTTL {
-		rec, _, err := c.Txn.Get(c.Key(key))
+		old, _, err := c.Txn.Stat(c.Key(key), engine.NeedExpiry)
 		if err != nil {
 			return err
 		}
-		expireAt = rec.ExpireAt
+		expireAt = old.ExpireAt
 	}
 	if err := setUntil(c, key, key+1, expireAt); err != nil {
 		return err

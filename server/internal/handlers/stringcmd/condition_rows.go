@@ -13,7 +13,7 @@ func conditions() []arg.Doc {
 
 var conditionCommands = []*command.Command{
 	{
-		Name: "delex", Arity: -2, Flags: command.Write | command.Fast, Run: delex, Long: conditionLong,
+		Name: "delex", Arity: -2, Flags: command.Write | command.Fast, Run: delex, Need: delexNeed, Long: conditionLong,
 		Group: "string", Since: "8.4.0", Complexity: "O(1), or O(N) for a digest where N is the length of the string.",
 		Categories: []string{"string"},
 		Summary:    "Deletes a key if its value equals, or differs from, a given value or digest.",
@@ -37,7 +37,7 @@ var conditionCommands = []*command.Command{
 		Args:       []arg.Doc{arg.Key("key", 0)},
 	},
 	{
-		Name: "msetex", Arity: -4, Flags: command.Write | command.DenyOOM | command.Quick, Run: msetex,
+		Name: "msetex", Arity: -4, Flags: command.Write | command.DenyOOM | command.Quick, Run: msetex, Need: command.NeedsExpiry,
 		Group: "string", Since: "8.4.0", Complexity: "O(N) where N is the number of keys to set.",
 		Categories: []string{"string"},
 		Summary:    "Atomically sets several keys with a shared expiry, optionally only if none or all of them exist.",

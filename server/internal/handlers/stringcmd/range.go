@@ -39,14 +39,7 @@ func lengthAfter(c *command.Ctx, s *types.String, added []byte) int64 {
 	return int64(len(added))
 }
 
-func strlen(c *command.Ctx) {
-	s, err := types.OpenString(c.Txn, c.Key(1))
-	if err != nil {
-		c.Fail(err)
-		return
-	}
-	c.Out.Int(s.Len())
-}
+func strlen(c *command.Ctx) { c.ReplyInt(types.StringLen(c.Txn, c.Key(1))) }
 
 func setrange(c *command.Ctx) {
 	off, ok := c.IntArg(2)

@@ -169,7 +169,7 @@ var stringCommands = []*command.Command{
 		Tips: []string{"request_policy:multi_shard"},
 	},
 	{
-		Name: "mset", Arity: -3, Flags: command.Write | command.DenyOOM | command.Quick, Run: mset,
+		Name: "mset", Arity: -3, Flags: command.Write | command.DenyOOM | command.Quick, Run: mset, Need: command.NeedsExpiry,
 		Group: "string", Since: "1.0.1", Complexity: "O(N) where N is the number of keys to set.",
 		Categories: []string{"string"},
 		Summary:    "Atomically sets several keys.",
@@ -180,7 +180,7 @@ var stringCommands = []*command.Command{
 		Tips: []string{"request_policy:multi_shard", "response_policy:all_succeeded"},
 	},
 	{
-		Name: "msetnx", Arity: -3, Flags: command.Write | command.DenyOOM | command.Quick, Run: msetnx,
+		Name: "msetnx", Arity: -3, Flags: command.Write | command.DenyOOM | command.Quick, Run: msetnx, Need: command.NeedsExistence,
 		Group: "string", Since: "1.0.1", Complexity: "O(N) where N is the number of keys to set.",
 		Categories: []string{"string"},
 		Summary:    "Atomically sets several keys only if none of them exists.",
@@ -191,7 +191,7 @@ var stringCommands = []*command.Command{
 		Tips: []string{"request_policy:multi_shard", "response_policy:agg_min"},
 	},
 	{
-		Name: "psetex", Arity: 4, Flags: command.Write | command.DenyOOM | command.Quick, Run: psetex,
+		Name: "psetex", Arity: 4, Flags: command.Write | command.DenyOOM | command.Quick, Run: psetex, Need: command.NeedsExpiry,
 		Group: "string", Since: "2.6.0", Complexity: "O(1)",
 		Categories: []string{"string"},
 		Summary:    "Sets a string with an expiry in milliseconds.",
@@ -203,7 +203,7 @@ var stringCommands = []*command.Command{
 		},
 	},
 	{
-		Name: "cairn.set", Arity: -3, Flags: command.Write | command.DenyOOM | command.Quick, Run: setCounted,
+		Name: "cairn.set", Arity: -3, Flags: command.Write | command.DenyOOM | command.Quick, Run: setCounted, Need: command.NeedsExpiry,
 		Group: "server", Since: "1.0.0", Complexity: "O(1)",
 		Categories: []string{"string"},
 		Summary:    "Internal: sets a key to a string, and returns the number of keys that were replaced.",
@@ -211,7 +211,7 @@ var stringCommands = []*command.Command{
 		Args:       []arg.Doc{arg.Key("key", 0), arg.String("value"), arg.UnixTime("unix-time-milliseconds").After("PXAT").Opt()},
 	},
 	{
-		Name: "set", Arity: -3, Flags: command.Write | command.DenyOOM, Run: set, Long: setLong, KeyFlags: setKeyFlags,
+		Name: "set", Arity: -3, Flags: command.Write | command.DenyOOM, Run: set, Need: setNeed, Long: setLong, KeyFlags: setKeyFlags,
 		Group: "string", Since: "1.0.0", Complexity: "O(1)",
 		Categories: []string{"string"},
 		Summary:    "Sets a key to a string, replacing any existing value.",
@@ -226,7 +226,7 @@ var stringCommands = []*command.Command{
 		History: [][2]string{{"2.6.12", "Added the `EX`, `PX`, `NX` and `XX` options."}, {"6.0.0", "Added the `KEEPTTL` option."}, {"6.2.0", "Added the `GET`, `EXAT` and `PXAT` option."}, {"7.0.0", "Allowed the `NX` and `GET` options to be used together."}},
 	},
 	{
-		Name: "setex", Arity: 4, Flags: command.Write | command.DenyOOM | command.Quick, Run: setex,
+		Name: "setex", Arity: 4, Flags: command.Write | command.DenyOOM | command.Quick, Run: setex, Need: command.NeedsExpiry,
 		Group: "string", Since: "2.0.0", Complexity: "O(1)",
 		Categories: []string{"string"},
 		Summary:    "Sets a string with an expiry in seconds.",
@@ -238,7 +238,7 @@ var stringCommands = []*command.Command{
 		},
 	},
 	{
-		Name: "setnx", Arity: 3, Flags: command.Write | command.DenyOOM | command.Fast, Run: setnx,
+		Name: "setnx", Arity: 3, Flags: command.Write | command.DenyOOM | command.Fast, Run: setnx, Need: command.NeedsExistence,
 		Group: "string", Since: "1.0.0", Complexity: "O(1)",
 		Categories: []string{"string"},
 		Summary:    "Sets a string only if the key does not exist.",
@@ -261,7 +261,7 @@ var stringCommands = []*command.Command{
 		},
 	},
 	{
-		Name: "strlen", Arity: 2, Flags: command.ReadOnly | command.Fast, Run: strlen,
+		Name: "strlen", Arity: 2, Flags: command.ReadOnly | command.Fast, Run: strlen, Need: command.NeedsSize,
 		Group: "string", Since: "2.2.0", Complexity: "O(1)",
 		Categories: []string{"string"},
 		Summary:    "Returns the length of the string at a key.",

@@ -67,6 +67,17 @@ type setOptions struct {
 	cond                          condition // on the current value
 }
 
+// need returns what SET reads of the current value. It agrees with setNeed.
+func (o *setOptions) need() engine.Need {
+	switch {
+	case o.get || o.cond.arg != 0:
+		return engine.NeedValue
+	case o.nx:
+		return engine.NeedExistence
+	}
+	return engine.NeedExpiry
+}
+
 // parseSetOptions parses args[from:]; the options of SET and of GETEX differ.
 func parseSetOptions(c *command.Ctx, from int, getex bool) (o setOptions, ok bool) {
 	for i := from; i < len(c.Args); i++ {
@@ -132,7 +143,7 @@ func setCounted(c *command.Ctx) {
 		c.SyntaxError()
 		return
 	}
-	_, found, err := c.Txn.Get(c.Key(1))
+	_, found, err := c.Txn.Stat(c.Key(1), engine.NeedExpiry)
 	if errors.Is(err, engine.ErrCorrupt) { // SET can replace an unreadable value too
 		found, err = true, nil
 	}
@@ -152,7 +163,7 @@ func setString(c *command.Ctx, key, value int, o setOptions) {
 	}
 	k := c.Key(key)
 	if o.nx || o.xx || o.get || o.keepTTL || o.cond.arg != 0 {
-		rec, found, err := c.Txn.Get(k)
+		old, found, err := c.Txn.Stat(k, o.need())
 		if err != nil {
 			c.Fail(err)
 			return
@@ -174,7 +185,7 @@ func setString(c *command.Ctx, key, value int, o setOptions) {
 			return
 		}
 		if o.keepTTL {
-			expireAt = rec.ExpireAt
+			expireAt = old.ExpireAt
 		}
 	}
 	if err := setAndEmit(c, key, value, expireAt, o.expire != 0); err != nil {
@@ -246,7 +257,7 @@ func oldValue(c *command.Ctx, key int) (ok bool) {
 
 func setnx(c *command.Ctx) {
 	k := c.Key(1)
-	_, found, err := c.Txn.Get(k)
+	_, found, err := c.Txn.Stat(k, engine.NeedExistence)
 	if err == nil && !found {
 		err = types.SetString(c.Txn, k, c.Args[2], 0)
 	}
@@ -328,7 +339,7 @@ func msetnx(c *command.Ctx) {
 		return
 	}
 	for i := 1; i < len(c.Args); i += 2 {
-		_, found, err := c.Txn.Get(c.Key(i))
+		_, found, err := c.Txn.Stat(c.Key(i), engine.NeedExistence)
 		if err != nil {
 			c.Fail(err)
 			return
