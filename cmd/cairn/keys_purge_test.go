@@ -240,6 +240,22 @@ func TestPurgeStandaloneNodeAndItsReplicas(t *testing.T) {
 	}
 }
 
+func TestPurgeEndsSearchCursors(t *testing.T) {
+	testnode.Parallel(t)
+	n, marker := testnode.StartCairn(t), newMarker()
+	runScript(t, n, `FT.CREATE docs SCHEMA rank NUMERIC SORTABLE; HSET a rank 1 body kept; HSET b rank 2 body `+marker)
+	first := do(t, n.Port, strings.Fields("FT.AGGREGATE docs * LOAD 1 @body SORTBY 2 @rank ASC WITHCURSOR COUNT 1")...)
+	cursor := first.Elems[1].Int()
+	if cursor == 0 {
+		t.Fatalf("no rows remain after %v", first)
+	}
+	runScript(t, n, `DEL b`)
+	mustPurge(t, n.Addr())
+	if rest, err := n.Do("FT.CURSOR", "READ", "docs", strconv.FormatInt(cursor, 10)); err != nil || !strings.Contains(rest.Text, "Cursor not found") {
+		t.Errorf("got %v, %v", rest, err)
+	}
+}
+
 func TestPurgeKeepsRollbackFilesUnlessAsked(t *testing.T) {
 	testnode.Parallel(t)
 	a, b, marker := testnode.StartCairn(t), testnode.StartCairn(t), newMarker()

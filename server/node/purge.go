@@ -100,6 +100,8 @@ func (h purgeHost) ClearMemory() {
 	h.n.HotKeys.Reset()
 }
 
+func (h purgeHost) EndCursors() { h.n.Search.EndCursors() }
+
 func (h purgeHost) PurgeIndexes(ctx context.Context) error { return h.n.Search.Purge(ctx) }
 
 func (h purgeHost) RenewBackup(ctx context.Context, purged engine.Offset) error {

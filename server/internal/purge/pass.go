@@ -82,6 +82,10 @@ func (p *pass) run(ctx context.Context) (purged engine.Offset, err error) {
 	if err != nil {
 		return 0, err
 	}
+	// Only now has a replica applied the deletions. An automatic purge must not fail a client's query.
+	if g.ID != 0 {
+		host.EndCursors()
+	}
 	if !g.IndexesErased {
 		p.report(engine.PurgeProgress{Step: stepIndexes})
 		if err := host.PurgeIndexes(ctx); err != nil {

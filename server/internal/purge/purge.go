@@ -65,6 +65,8 @@ type Host interface {
 	Peers() []string
 	// ClearMemory discards the copies of keys and values that commands can read from memory.
 	ClearMemory()
+	// EndCursors closes the search cursors, whose rows may have been deleted since.
+	EndCursors()
 	// PurgeIndexes erases deleted documents from the search indexes.
 	PurgeIndexes(ctx context.Context) error
 	// RenewBackup returns once later backups need no object with data deleted before an offset.

@@ -79,6 +79,7 @@ func (n *fakeNode) SlotsInTransit() []uint16        { return slices.Clone(read(n
 func (n *fakeNode) Migrating(uint16) bool           { return false }
 func (n *fakeNode) Peers() []string                 { return read(n, &n.peers) }
 func (n *fakeNode) Announce(id ID)                  { n.with(func() { n.announced = id }) }
+func (n *fakeNode) EndCursors()                     {}
 func (n *fakeNode) ClearMemory()                    {}
 func (n *fakeNode) TermBefore(engine.Offset) string { return read(n, &n.term) }
 

@@ -38,6 +38,8 @@ type Cursor struct {
 	// ended is set once the index has been dropped and Stream closed. The cursor then remains only
 	// so that its next read can report the reason.
 	ended bool
+	// revoked makes the current read the last one. Guarded by cursorTable.mu.
+	revoked bool
 }
 
 func (cur *Cursor) isOpen() bool { return !cur.ended }
@@ -140,7 +142,7 @@ func (t *cursorTable) take(c Caller, id uint64) (*Cursor, error) {
 // finish makes a cursor idle again, or closes it.
 func (t *cursorTable) finish(id uint64, cur *Cursor, keep bool) {
 	t.mu.Lock()
-	if keep = keep && !t.closed; keep {
+	if keep = keep && !cur.revoked; keep {
 		t.startTimer(id, cur)
 	} else {
 		delete(t.open, id)
@@ -250,22 +252,22 @@ func (t *cursorTable) countLocked(match func(*Cursor) bool) (n int) {
 	return n
 }
 
-// EndCursors closes the idle cursors, which hold rows, spill files and index segments.
-func (s *Service) EndCursors() { s.cursors.closeIdle() }
+// EndCursors closes the existing cursors, which hold rows, spill files and index segments.
+func (s *Service) EndCursors() { s.cursors.closeAll() }
 
-// close closes the idle cursors. A busy cursor is closed by its reader.
 func (t *cursorTable) close() {
 	t.mu.Lock()
 	t.closed = true
 	t.mu.Unlock()
-	t.closeIdle()
+	t.closeAll()
 }
 
-func (t *cursorTable) closeIdle() {
+// closeAll closes the idle cursors. A busy cursor is closed by its reader.
+func (t *cursorTable) closeAll() {
 	t.mu.Lock()
 	var idle []*Cursor
 	for id, cur := range t.open {
-		if !cur.busy {
+		if cur.revoked = true; !cur.busy {
 			cur.timer.Stop()
 			delete(t.open, id)
 			idle = append(idle, cur)
