@@ -305,6 +305,7 @@ func (t *Txn) publish(end Offset, slots []uint16) {
 		w.Bypass(p.ValueID)
 	}
 	t.publishSlots(&w, end)
+	t.recordNames(ops)
 }
 
 // cachedOps is the size of a commit up to which its records are still in the CPU's cache and TLB
@@ -325,6 +326,7 @@ func (t *Txn) prefetchRecords(ops []writeset.Op) {
 // lock, the drainer's batch mutex and the publish lock must be held.
 func (s *Store) resetMemoryState() {
 	s.drainer.flushes++
+	s.emptyNames(nil)
 	s.records.Reset()
 	s.derived.Clear()
 	s.expiries.clear()

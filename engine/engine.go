@@ -42,7 +42,8 @@
 // A transaction (txn.go) takes slot locks (locks.go, which documents the lock order), reads records
 // (lookup.go) and sub-keys (sub.go), and commits its writes as one log record (commit.go). Large
 // values are written in parts (parts.go, bulk.go). A point read checks memory first and then the
-// disk (reads.go, fetch.go); an iteration merges both (scan.go, subiter.go). Records from another
+// disk (reads.go, fetch.go); an iteration merges both (scan.go, subiter.go), and one for a prefix
+// uses an index of names (scan_prefix.go, names.go). Records from another
 // node are applied by replica*.go, and slots are transferred by slot*.go. format.go raises the data
 // format when a key needs it. metadata.go stores the function libraries and the search catalog, and
 // indexer.go and observer.go serve search. offline.go and build.go work on a store that is not
@@ -71,6 +72,7 @@
 //   - logrecord, slotbatch and dbtable encode log records, slots in transit and the database table.
 //   - integrity checks a snapshot, offline repairs a closed store, and tablebuild writes the tables
 //     of a new one.
+//   - names is the index of key names, which finds the keys with a prefix.
 //   - idle lets the workers sleep, and fieldkeys counts the keys that have expiring fields.
 package engine
 

@@ -29,7 +29,7 @@ func putFormat2Key(tx *Txn) error {
 
 func setFormat2Key(s *Store) error { return s.Update(putFormat2Key, key("later")) }
 
-func noError(t *testing.T, err error) {
+func noError(t testing.TB, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)

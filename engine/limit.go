@@ -146,7 +146,7 @@ func (s *Store) boundBytes() int64 {
 		return 0
 	}
 	data := s.DataBytes()
-	return max(limit-s.limiter.searchSize(data), data, s.counters.TotalBytes(), 1)
+	return max(limit-s.limiter.searchSize(data)-s.names.Stats().Bytes, data, s.counters.TotalBytes(), 1)
 }
 
 // limiter compares the data with the limit, and stalls or rejects writes.

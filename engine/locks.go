@@ -223,6 +223,9 @@ func (t *Txn) mayWrite(slot uint16) bool {
 	return t.locks.mode[slot] == writeLocked || t.locks.world
 }
 
+// holdsSlots reports whether the transaction has locked any slot.
+func (t *Txn) holdsSlots() bool { return t.locks.world || len(t.locks.reads)+len(t.locks.writes) > 0 }
+
 // Locked reports whether the transaction holds the slot's lock, in any mode.
 func (t *Txn) Locked(slot uint16) bool { return t.locks.mode[slot] != unlocked || t.locks.world }
 

@@ -28,7 +28,7 @@ const (
 	PurgeReclaim PurgeStep = "reclaim" // deletes expired keys, dead sub-keys and flushed databases
 	PurgeStore   PurgeStep = "store"   // rewrites the tables, the blob files and the MANIFEST
 	PurgeLog     PurgeStep = "log"     // deletes the older log segments
-	PurgeFiles   PurgeStep = "files"   // deletes checkpoints and the leftovers of repairs
+	PurgeFiles   PurgeStep = "files"   // deletes checkpoints, the index of names, and leftovers
 )
 
 // PurgeProgress is the state of a running Store.Purge.
@@ -383,7 +383,7 @@ func (p *purge) removeFiles(*purgeJob) error {
 	for _, path := range append(leftovers, cuts...) {
 		err = errors.Join(err, s.o.FS.RemoveAll(path))
 	}
-	return errors.Join(err, s.DiscardResync(), s.dir.Sync())
+	return errors.Join(err, s.names.Erase(), s.DiscardResync(), s.dir.Sync())
 }
 
 // awaitCheckpoints waits until the existing checkpoints are closed.

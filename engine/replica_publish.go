@@ -68,6 +68,9 @@ func (a *applier) runParts(batch []logrecord.Record) error {
 		counted[i] = a.parts[i].counted
 	}
 	a.s.counters.LoadAll(counted[:n])
+	if err := a.recordNames(batch, a.parts[:n]); err != nil {
+		return err
+	}
 	// A scan skips a slot whose counters are empty, so IsImporting must hold until now.
 	for i := range n {
 		for _, slot := range a.parts[i].imported {

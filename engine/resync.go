@@ -175,7 +175,8 @@ func (r *Resync) SaveProgress(progress []byte) error {
 		return err
 	}
 	// These exist if the store has been opened as a data directory.
-	return errors.Join(d.FS.RemoveAll(d.Join(datadir.SearchDir)), d.FS.RemoveAll(d.Join(datadir.LogDir)))
+	return errors.Join(d.FS.RemoveAll(d.Join(datadir.NamesDir)), d.FS.RemoveAll(d.Join(datadir.SearchDir)),
+		d.FS.RemoveAll(d.Join(datadir.LogDir)))
 }
 
 // Stage closes the store, all of whose slots must have their state at the given point, and links it

@@ -12,6 +12,7 @@ import (
 	"github.com/cairndb/cairn/engine/internal/recordcache"
 	"github.com/cairndb/cairn/engine/internal/storeerr"
 	"github.com/cairndb/cairn/engine/internal/tables"
+	"github.com/cairndb/cairn/engine/internal/timeslice"
 	"github.com/cairndb/cairn/engine/internal/writeset"
 	"github.com/cairndb/cairn/engine/keys"
 )
@@ -33,6 +34,9 @@ func (s *Store) Scan(t *Txn, db uint8, cursor uint64, count int, slot int, fn fu
 type ScanFilter struct {
 	// Match, if not nil, selects keys by name. The other keys still count towards the page's size.
 	Match func(name []byte) bool
+	// Prefix, if not empty, is a prefix of all names that Match selects. A scan then costs about as
+	// much as the keys with that prefix, and a page may have a few hundred keys more than requested.
+	Prefix string
 	// NamesOnly allows the scan to pass an empty Record.
 	NamesOnly bool
 	// TypesOnly allows the scan to pass a Record that has only its Type.
@@ -50,22 +54,26 @@ func (s *Store) ScanFiltered(t *Txn, db uint8, cursor uint64, count, slot int, f
 		return 0, nil
 	}
 	now := s.beginRead(t)
-	at, hash := keys.ParseCursor(cursor)
-	last := keys.Slots - 1
-	if slot >= 0 {
-		if int(at) < slot {
-			at, hash = uint16(slot), 0
-		}
-		last = slot
-	}
-	w := &metaIter{s: s, t: t, db: db, match: f.Match, need: f.need()}
+	r := cursorRange{cursor, keys.CursorEnd}.inSlot(slot).withPrefix(f.Prefix)
+	w := &metaIter{s: s, t: t, db: db, match: f.Match, need: f.need(), wanted: count}
 	defer w.close()
+	if page, ok := w.list(f.Prefix, r); ok {
+		w.visitListed(&page, now, fn)
+		if r.from = page.End; w.err != nil || w.wanted <= 0 && r.from < r.to {
+			return r.from, w.err
+		}
+	}
+	if r.from >= r.to {
+		return 0, nil
+	}
+	cursor, count = r.from, w.wanted
+	at, hash := keys.ParseCursor(cursor)
+	last := r.lastSlot()
 	if count >= minTableScan && s.exceedsBlockCache() {
 		w.resumeTables(cursor)
 		defer func() { w.suspendTables(next) }()
 	}
 	scanned, found := 0, 0
-	w.wanted = count
 	for cur := w.nextSlot(int(at), last); cur <= last; cur = w.nextSlot(cur+1, last) {
 		if cur > int(at) {
 			hash = 0
@@ -84,6 +92,7 @@ func (s *Store) ScanFiltered(t *Txn, db uint8, cursor uint64, count, slot int, f
 				bucket = b
 			}
 			scanned++
+			w.pace()
 			if w.visit(now, fn) {
 				found++
 				w.wanted--
@@ -157,6 +166,10 @@ type metaIter struct {
 	need  Need
 	// allLive is set if no committed key of the slot has expired.
 	allLive bool
+	yield   prefixYield
+
+	paced int // calls of pace
+	slice timeslice.Timer
 }
 
 const (
@@ -165,6 +178,18 @@ const (
 	// longGap is the minimum number of wasted steps that are worth reporting.
 	longGap = 16
 )
+
+// pace lets other requests run during a long scan, unless that would prolong the scan's locks.
+func (w *metaIter) pace() {
+	const keysPerCheck = 32
+	switch w.paced++; {
+	case w.paced%keysPerCheck != 0 || w.t != nil && w.t.holdsSlots():
+	case w.paced == keysPerCheck:
+		w.slice = timeslice.Start()
+	default:
+		w.slice.Step()
+	}
+}
 
 // hasKeys reports whether the slot may have keys of the database. If not, the seek can be skipped.
 func (w *metaIter) hasKeys(slot uint16) bool { return w.nextSlot(int(slot), int(slot)) == int(slot) }
@@ -258,7 +283,7 @@ func (w *metaIter) accept(ok bool) bool {
 		if w.endHash != 0 && p.Hash >= w.endHash {
 			return false
 		}
-		if p.DB == w.db {
+		if w.yield.count(&p, w.db); p.DB == w.db {
 			w.p = p
 			return true
 		}
@@ -319,6 +344,7 @@ func (w *metaIter) record(now int64) (r Record, live bool) {
 }
 
 func (w *metaIter) close() {
+	w.s.names.NoteScan(w.yield.examined, w.yield.matched)
 	w.noteWastedSteps()
 	if err := w.it.Close(); err != nil && w.err == nil {
 		w.err = err

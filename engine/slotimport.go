@@ -255,6 +255,7 @@ func (a *applier) commitRecord(r *logrecord.Record) (Offset, error) {
 // lock must be held, and no drain batch may be in progress.
 func (a *applier) resetSlotState(slots []uint16) {
 	s := a.s
+	s.emptyNames(slots)
 	s.records.ResetSlots(slots)
 	s.counters.Drop(slots)
 	for _, slot := range slots {

@@ -32,6 +32,8 @@ type Stats struct {
 	DiskReserve        uint64 // writes are rejected if less is available
 	StoreBytes         uint64 // Pebble's files
 	SearchBytes        uint64 // the segments of the search indexes
+	NameIndexBytes     uint64
+	NameIndex          string // the state of the index of key names: none, building or ready
 	RecordCacheHits    uint64
 	RecordCacheMisses  uint64
 	RecordCacheRecords uint64
@@ -123,6 +125,8 @@ func (s *Store) Stats() Stats {
 	if u := s.limiter.search.Load(); u != nil {
 		st.SearchBytes = uint64(u.Files)
 	}
+	names := s.names.Stats()
+	st.NameIndex, st.NameIndexBytes = names.State, uint64(names.Bytes)
 	st.MemoryBudget += st.Limit.SketchBytes
 	if _, err := s.admission.tryWrite(); err != nil {
 		st.ReadOnlyReason = strings.ReplaceAll(err.Error(), "engine: ", "")
@@ -172,5 +176,7 @@ func (s *Store) pebbleStats(st *Stats) {
 	st.CompactionsNow, st.Flushes = m.Compact.NumInProgress, m.Flush.Count
 }
 
-// DiskUsage returns the disk space used by Pebble's files, the search indexes and the log.
-func (st *Stats) DiskUsage() uint64 { return st.StoreBytes + st.SearchBytes + uint64(st.Log.DiskBytes) }
+// DiskUsage returns the disk space used by Pebble's files, the indexes and the log.
+func (st *Stats) DiskUsage() uint64 {
+	return st.StoreBytes + st.SearchBytes + st.NameIndexBytes + uint64(st.Log.DiskBytes)
+}

@@ -22,6 +22,7 @@ import (
 	"github.com/cairndb/cairn/engine/internal/fieldkeys"
 	"github.com/cairndb/cairn/engine/internal/idle"
 	"github.com/cairndb/cairn/engine/internal/lsm"
+	"github.com/cairndb/cairn/engine/internal/names"
 	"github.com/cairndb/cairn/engine/internal/recordcache"
 	"github.com/cairndb/cairn/engine/internal/stale"
 	"github.com/cairndb/cairn/engine/internal/storeerr"
@@ -44,6 +45,7 @@ type Store struct {
 	tables    *tables.Set
 	fetchers  fetcherPool
 	idleScans idleScans
+	names     *names.Index // nil in a read-only store
 	profiles  draw.Profiles
 
 	packing  atomic.Pointer[Packing]
@@ -234,6 +236,7 @@ func (s *Store) open() (err error) {
 	if err := s.dir.MarkStoreCreated(); err != nil {
 		return err
 	}
+	s.openNames()
 	s.recovery.LogRepaired = s.dir.LogRepaired()
 	s.logRepaired.Store(s.recovery.LogRepaired)
 	s.awaitsIndexer.Store(s.dir.HasSearch())
@@ -294,6 +297,7 @@ func (s *Store) openLSM() (err error) {
 // abandon releases the resources of a failed open.
 func (s *Store) abandon() {
 	s.closed.Store(true)
+	s.names.Close("")
 	if s.db != nil {
 		_ = s.db.Close()
 	}
@@ -319,6 +323,7 @@ func (s *Store) startWorkers() {
 	s.workers.Go(s.runRecounter)
 	s.workers.Go(s.runEvictor)
 	s.workers.Go(s.damage.Run)
+	s.workers.Go(func() { s.names.Run(s.stop) })
 	s.workers.Go(func() { s.bound.Run(s.stop) })
 	s.workers.Go(func() { s.sweeper.Run(s.stop) })
 	s.workers.Go(func() { s.db.RunTableLoader(s.stop) })
@@ -349,6 +354,7 @@ func (s *Store) close(persist func() error) error {
 	if s.failure.Err() == nil && !s.o.ReadOnly {
 		err = persist()
 	}
+	s.names.Close("")
 	s.fetchers.close()
 	s.disk.StopProbing()
 	dbErr := s.db.Close()
@@ -387,7 +393,9 @@ func (s *Store) closeClean() error {
 		return err
 	}
 	err := s.finalFlush()
-	if errors.Is(err, storefs.ErrUnwritable) {
+	if err == nil {
+		s.names.Close(s.namesPosition())
+	} else if errors.Is(err, storefs.ErrUnwritable) {
 		err = fmt.Errorf("%w; the next start will recover the unflushed data from the log", err)
 	}
 	return err

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"github.com/cairndb/cairn/engine/internal/counters"
+	"github.com/cairndb/cairn/engine/internal/names"
 	"github.com/cairndb/cairn/engine/internal/storeerr"
 	"github.com/cairndb/cairn/engine/internal/writeset"
 	"github.com/cairndb/cairn/engine/keys"
@@ -17,6 +18,8 @@ type SurveyRange struct {
 	MaxKeys, MaxBytes int
 	// Need specifies which parts of each SurveyedKey must be valid.
 	Need Need
+	// Prefix, if not empty, allows the survey to skip the keys that lack it, without counting them.
+	Prefix string
 }
 
 // SurveyedKey is a key that Survey has found. It is valid only during the callback.
@@ -50,51 +53,98 @@ func (t *Txn) SurveyMatching(r SurveyRange, match func(name []byte) bool, fn fun
 	if s.closed.Load() {
 		return 0, 0, ErrClosed
 	}
-	if r.From >= r.To {
+	span := cursorRange{r.From, r.To}.withPrefix(r.Prefix)
+	if span.from >= span.to {
 		return r.To, 0, nil
 	}
 	w := &metaIter{s: s, t: t, db: r.DB, wanted: r.MaxKeys, match: match, need: r.Need}
 	defer w.close()
-	if s.exceedsBlockCache() {
-		w.resumeTables(r.From)
-		defer func() { w.suspendTables(next % keys.CursorEnd) }()
+	v := surveyor{w: w, maxBytes: r.MaxBytes, now: s.beginRead(t), fn: fn}
+	if page, ok := w.list(r.Prefix, span); ok {
+		next = v.readListed(&page)
+	} else {
+		next = v.readStore(span)
 	}
-	next, err = w.survey(r, s.beginRead(t), fn)
-	return next, r.MaxKeys - w.wanted, err
+	if next == span.to {
+		next = r.To
+	}
+	return next, r.MaxKeys - w.wanted, w.err
 }
 
-func (w *metaIter) survey(r SurveyRange, now int64, fn func(*SurveyedKey)) (next uint64, err error) {
-	first, hash := keys.ParseCursor(r.From)
-	last, _ := keys.ParseCursor(r.To - 1)
-	var k SurveyedKey
-	read, bucket := 0, keys.CursorEnd
-	for slot := w.nextSlot(int(first), int(last)); slot <= int(last); slot = w.nextSlot(slot+1, int(last)) {
+// surveyor is one call of SurveyMatching. It leaves any error in w.err.
+type surveyor struct {
+	w              *metaIter
+	read, maxBytes int
+	now            int64
+	bucket         uint64 // the cursor of the last key
+	key            SurveyedKey
+	fn             func(*SurveyedKey)
+}
+
+// endsAt reports whether the call ends before a key with this cursor.
+func (v *surveyor) endsAt(cursor uint64) bool {
+	ends := cursor != v.bucket && v.read > 0 && (v.w.wanted <= 0 || v.read >= v.maxBytes)
+	v.bucket = cursor
+	return ends
+}
+
+// examine counts a key, and reports whether it matches.
+func (v *surveyor) examine(name []byte) bool {
+	v.w.wanted--
+	v.w.pace()
+	v.read += len(name) + 1 // the empty name counts too
+	return v.w.match == nil || v.w.match(name)
+}
+
+// visit passes the current key to fn.
+func (v *surveyor) visit() {
+	if v.w.err = v.w.describe(&v.key, v.now); v.w.err == nil {
+		v.fn(&v.key)
+		v.read += len(v.key.stored)
+	}
+}
+
+func (v *surveyor) readListed(page *names.Page) (next uint64) {
+	w := v.w
+	for _, e := range page.Entries {
+		if w.err != nil || v.endsAt(e.Cursor()) {
+			return e.Cursor()
+		}
+		switch {
+		case !v.examine(e.Name):
+		case w.satisfiedByName(page, e, v.now):
+			v.key = SurveyedKey{Key: Key{Slot: w.p.Slot, DB: w.db, Name: e.Name}}
+			v.fn(&v.key)
+		case w.find(e, v.now):
+			v.visit()
+		}
+	}
+	return page.End
+}
+
+func (v *surveyor) readStore(r cursorRange) (next uint64) {
+	w := v.w
+	if w.s.exceedsBlockCache() {
+		w.resumeTables(r.from)
+		defer func() { w.suspendTables(next % keys.CursorEnd) }()
+	}
+	first, hash := keys.ParseCursor(r.from)
+	last := r.lastSlot()
+	for slot := w.nextSlot(int(first), last); slot <= last && w.err == nil; slot = w.nextSlot(slot+1, last) {
 		if slot > int(first) {
 			hash = 0
 		}
-		w.allLive = !w.s.expiries.mayHaveExpired(uint16(slot), now) // before the seek, as in a scan
-		for ok := w.seek(uint16(slot), hash); ok; ok = w.next() {
-			if at := keys.Cursor(uint16(slot), w.p.Hash); at != bucket {
-				if at >= r.To || read > 0 && (w.wanted <= 0 || read >= r.MaxBytes) {
-					return min(at, r.To), nil
-				}
-				bucket = at
+		w.allLive = !w.s.expiries.mayHaveExpired(uint16(slot), v.now) // before the seek, as in a scan
+		for ok := w.seek(uint16(slot), hash); ok; ok = w.err == nil && w.next() {
+			if at := keys.Cursor(uint16(slot), w.p.Hash); at >= r.to || v.endsAt(at) {
+				return min(at, r.to)
 			}
-			w.wanted--
-			if read += len(w.it.Key()); w.match != nil && !w.match(w.p.Name) {
-				continue
+			if v.examine(w.p.Name) {
+				v.visit()
 			}
-			if err := w.describe(&k, now); err != nil {
-				return 0, err
-			}
-			fn(&k)
-			read += len(k.stored)
-		}
-		if w.err != nil {
-			return 0, w.err
 		}
 	}
-	return r.To, nil
+	return r.to
 }
 
 // describe sets k to the current key.

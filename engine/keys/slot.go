@@ -46,10 +46,21 @@ func CRC16(p []byte) uint16 {
 // Slot returns the hash slot of a user key, honouring hash tags
 // (Redis Cluster spec, "Hash tags").
 func Slot(key []byte) uint16 {
-	if open := bytes.IndexByte(key, '{'); open >= 0 {
-		if n := bytes.IndexByte(key[open+1:], '}'); n > 0 {
-			key = key[open+1 : open+1+n]
-		}
+	if tag := hashTag(key); tag != nil {
+		key = tag
 	}
 	return CRC16(key) & (Slots - 1)
+}
+
+// PrefixSlot returns the slot of all keys that start with prefix. ok is false unless the prefix has
+// a complete hash tag.
+func PrefixSlot(prefix []byte) (slot uint16, ok bool) { return Slot(prefix), hashTag(prefix) != nil }
+
+func hashTag(key []byte) []byte {
+	if open := bytes.IndexByte(key, '{'); open >= 0 {
+		if n := bytes.IndexByte(key[open+1:], '}'); n > 0 {
+			return key[open+1 : open+1+n]
+		}
+	}
+	return nil
 }

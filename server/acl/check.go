@@ -169,22 +169,10 @@ func (s *selector) allowsPrefix(prefix string, write bool) bool {
 
 // ConfinedTo reports whether all keys that the user may access start with prefix.
 func (r *Permissions) ConfinedTo(prefix string) bool {
-	escapes := func(p keyPattern) bool { return !strings.HasPrefix(literalPrefix(p.glob), prefix) }
+	escapes := func(p keyPattern) bool { return !strings.HasPrefix(glob.LiteralPrefix(p.glob), prefix) }
 	return !slices.ContainsFunc(r.selectors, func(s *selector) bool {
 		return s.allKeys && prefix != "" || slices.ContainsFunc(s.keys, escapes)
 	})
-}
-
-// literalPrefix returns the unescaped part of a glob that precedes its first wildcard.
-func literalPrefix(pattern string) string {
-	var prefix []byte
-	for i := 0; i < len(pattern) && strings.IndexByte("*?[", pattern[i]) < 0; i++ {
-		if pattern[i] == '\\' && i+1 < len(pattern) {
-			i++
-		}
-		prefix = append(prefix, pattern[i])
-	}
-	return string(prefix)
 }
 
 // ReadablePatterns returns the glob patterns of the keys that the selectors that allow q may read.

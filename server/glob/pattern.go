@@ -49,6 +49,33 @@ func CompileKeys(pattern string) Pattern {
 	return p
 }
 
+// LiteralPrefix returns the text with which all matches of a pattern start: the unescaped part
+// before its first wildcard.
+func LiteralPrefix(pattern string) string {
+	prefix, _ := cutLiteral(pattern)
+	return prefix
+}
+
+// IsLiteral reports whether a pattern has no wildcard, so that it matches only its LiteralPrefix.
+func IsLiteral(pattern string) bool {
+	_, rest := cutLiteral(pattern)
+	return rest == ""
+}
+
+func cutLiteral(pattern string) (literal, rest string) {
+	var b strings.Builder
+	for ; pattern != "" && strings.IndexByte("*?[", pattern[0]) < 0; pattern = pattern[1:] {
+		if pattern[0] == '\\' && len(pattern) > 1 {
+			pattern = pattern[1:]
+		}
+		b.WriteByte(pattern[0])
+	}
+	return b.String(), pattern
+}
+
+// LiteralPrefix is like the function of that name.
+func (p *Pattern) LiteralPrefix() string { return LiteralPrefix(string(p.text)) }
+
 // Prefix64 returns the first eight bytes of name as an integer, padded with zeros.
 func Prefix64(name []byte) uint64 {
 	if len(name) >= 8 {

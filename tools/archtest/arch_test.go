@@ -72,6 +72,7 @@ var ranks = map[string]int{
 	"engine/internal/evict":         10,
 	"engine/internal/blocksum":      10,
 	"engine/internal/damage":        24,
+	"engine/internal/names":         22,
 	"engine/internal/sweep":         24,
 	"engine/internal/dbtable":       20,
 	"engine/internal/logrecord":     23,

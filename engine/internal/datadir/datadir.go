@@ -9,6 +9,7 @@
 //	log/          log segments
 //	store/        Pebble
 //	search/       search indexes; see search.go
+//	names/        the index of key names, if scans have needed it; see package names
 //	checkpoints/  checkpoints that are being sent
 //	store.new/, log.new/, INSTALL   see install.go
 //	store.old/                      hard links to the files of a replaced store, being deleted
@@ -40,6 +41,7 @@ const (
 	ProbeFile     = "disk-probe"
 	LogDir        = "log"
 	StoreDir      = "store"
+	NamesDir      = "names"
 	CheckpointDir = "checkpoints"
 	NewStoreDir   = StoreDir + newSuffix
 	NewLogDir     = LogDir + newSuffix

@@ -20,7 +20,7 @@ func TestLookupAfterChanges(t *testing.T) {
 	d.fs = storefs.New(d.o.FS, storefs.Options{Failure: d.o.Failure, Dir: d.o.Dir})
 	po := d.pebbleOptions()
 	po.DisableAutomaticCompactions = true
-	db, err := d.openPebble(po)
+	db, err := d.fs.OpenPebble(po)
 	must(t, err)
 	defer db.Close()
 	fill := func(from, to uint16) error {

@@ -43,7 +43,7 @@ func Open(o Options) (*DB, error) {
 		d.cache = pebble.NewCache(po.CacheSize)
 		po.Cache = d.cache
 		po.DisableConsistencyCheck = true // inspect has checked the size of every file
-		if d.DB, err = d.openPebble(po); err == nil {
+		if d.DB, err = d.fs.OpenPebble(po); err == nil {
 			// Pebble has its own reference. Keep ours after an error, because an abandoned attempt
 			// to open Pebble may still use the cache.
 			d.cache.Unref()
@@ -124,7 +124,7 @@ func (d *DB) inspect() error {
 	}
 	po := d.pebbleOptions()
 	po.ReadOnly, po.CacheSize = true, 1<<20
-	db, err := d.openPebble(po)
+	db, err := d.fs.OpenPebble(po)
 	if err != nil {
 		return err
 	}
@@ -173,27 +173,6 @@ func (d *DB) checkManifest(db *pebble.DB, path string) error {
 	return cmp.Or(VerifyFile(context.Background(), d.o.FS, path), err, fmt.Errorf(
 		"%w: the store has applied the log up to offset %d, but the log holds %d to %d: a log segment is missing, or %s is truncated",
 		storeerr.ErrCorrupt, applied, d.o.Log.Start(), d.o.Log.End(), d.fs.PathBase(path)))
-}
-
-// openPebble opens Pebble, and abandons the attempt at the first fatal error. Our logger's Fatalf
-// returns, so Pebble would otherwise retry indefinitely.
-func (d *DB) openPebble(po *pebble.Options) (*pebble.DB, error) {
-	type result struct {
-		db  *pebble.DB
-		err error
-	}
-	done := make(chan result, 1)
-	go func() {
-		db, err := pebble.Open(d.o.Dir, po)
-		done <- result{db, err}
-	}()
-	select {
-	case r := <-done:
-		return r.db, r.err
-	case <-d.o.Failure.Done():
-		d.fs.Abandon()
-		return nil, d.o.Failure.Err()
-	}
 }
 
 // subKeyCacheShare gives the table reader 1/subKeyCacheShare of the block cache's memory.

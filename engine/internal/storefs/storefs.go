@@ -25,12 +25,14 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/cairndb/cairn/engine/fsutil"
 	"github.com/cairndb/cairn/engine/internal/storeerr"
 	"github.com/cairndb/cairn/engine/internal/timeslice"
 	wal "github.com/cairndb/cairn/engine/log"
+	"github.com/cairndb/cairn/engine/search/guard"
 )
 
 // Options configure an FS.
@@ -142,9 +144,34 @@ func (fs *FS) Full() bool { return fs.full.Load() }
 // ClearFull resets Full, after the caller has found free disk space.
 func (fs *FS) ClearFull() { fs.full.Store(false) }
 
-// Abandon blocks every later write indefinitely. That is the only way to stop a pebble.Open that
-// keeps retrying.
-func (fs *FS) Abandon() { fs.abandoned.Store(true) }
+// OpenPebble opens Pebble in Options.Dir, and abandons the attempt at the first failure. A logger
+// whose Fatalf returns makes Pebble retry indefinitely, and only blocking its writes stops that.
+func (fs *FS) OpenPebble(o *pebble.Options) (*pebble.DB, error) {
+	var db *pebble.DB
+	opened := make(chan error, 1)
+	go func() {
+		var err error
+		defer func() { opened <- err }()
+		defer guard.Recover(&err) // a panic on corrupt files would recur at every start
+		db, err = pebble.Open(fs.o.Dir, o)
+		if failed := fs.o.Failure.Err(); failed != nil {
+			if err == nil {
+				_ = db.Close()
+			}
+			err = failed
+		}
+	}()
+	select {
+	case err := <-opened:
+		if err != nil {
+			return nil, err
+		}
+		return db, nil
+	case <-fs.o.Failure.Done():
+		fs.abandoned.Store(true)
+		return nil, fs.o.Failure.Err()
+	}
+}
 
 // checkFailed returns an error if no more writes are allowed.
 func (fs *FS) checkFailed() error {

@@ -31,6 +31,11 @@ type Timer struct {
 // yields.
 func New(lagging *atomic.Bool) Timer { return Timer{lagging: lagging} }
 
+var neverLagging atomic.Bool
+
+// Start returns a Timer whose time slices are always short, and starts the first one.
+func Start() Timer { return Timer{lagging: &neverLagging, since: time.Now()} }
+
 // Step yields if the time slice is used up. Call it between units of work, while holding no lock
 // that ordinary commands need.
 func (t *Timer) Step() {

@@ -241,7 +241,7 @@ func (m *Manager) write(j *flush) (err error) {
 			return err
 		}
 	}
-	slice := timeslice.New(&notLagging)
+	slice := timeslice.Start()
 	pause := func() error {
 		slice.Step()
 		return nil

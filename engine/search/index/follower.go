@@ -103,7 +103,7 @@ func (f *follower) loop(recovering bool) (err error) {
 		return err
 	}
 	f.m.setOpened()
-	slice := timeslice.New(&notLagging)
+	slice := timeslice.Start()
 	for err == nil && len(f.indexes) > 0 {
 		var busy bool
 		if busy, err = f.step(); err == nil && !busy {

@@ -137,7 +137,7 @@ func (mg *merger) start(ix *index, inputs []*part) bool {
 	mg.jobs.Go(func() {
 		defer func() { mg.done <- j }()
 		defer guard.Recover(&j.err)
-		slice := timeslice.New(&notLagging)
+		slice := timeslice.Start()
 		j.built, j.err = db.Build(j.id, ix.schema, j.inputs.parts, mg.m.share(buildShare), func() error {
 			slice.Step()
 			if free, reserve := mg.store.DiskSpace(); free < reserve {

@@ -34,9 +34,6 @@ const (
 	workerShare = 32
 )
 
-// notLagging is always false, so that the time slices of background work stay short.
-var notLagging atomic.Bool
-
 // txn returns the idle transaction of a worker. Expired keys stay in the index until they are
 // deleted, so that the index depends on the stored data alone and not on the clock.
 func (f *follower) txn(worker int) *engine.Txn {

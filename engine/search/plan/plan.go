@@ -10,7 +10,6 @@ package plan
 import (
 	"cmp"
 	"context"
-	"sync/atomic"
 	"weak"
 
 	"github.com/RoaringBitmap/roaring/v2"
@@ -122,14 +121,11 @@ type part struct {
 // none is the empty result. Like every result, it is never modified.
 var none = roaring.New()
 
-// neverLagging selects short time slices.
-var neverLagging atomic.Bool
-
 func newMatches(ctx context.Context, c Config) *Matches {
 	if c.Memory == nil {
 		c.Memory = new(Account)
 	}
-	m := &Matches{c: c, ctx: ctx, slice: timeslice.New(&neverLagging), parts: make([]*part, len(c.Parts))}
+	m := &Matches{c: c, ctx: ctx, slice: timeslice.Start(), parts: make([]*part, len(c.Parts))}
 	states := make([]part, len(c.Parts))
 	for i, in := range c.Parts {
 		p := &states[i]

@@ -24,7 +24,6 @@ import (
 	"github.com/cairndb/cairn/engine/internal/storeerr"
 	"github.com/cairndb/cairn/engine/internal/storefs"
 	"github.com/cairndb/cairn/engine/internal/tables"
-	"github.com/cairndb/cairn/engine/search/guard"
 	"github.com/cairndb/cairn/engine/search/resident"
 	"github.com/cairndb/cairn/engine/wake"
 )
@@ -113,22 +112,9 @@ func (db *DB) open(dir string) error {
 	po := db.pebbleOptions(frozenFS{fs, db.failure})
 	db.tableOptions = po.MakeWriterOptions(len(po.Levels)-1, po.FormatMajorVersion.MaxTableFormat())
 	db.verifier = tables.Verifier{FS: db.o.FS, Dir: dir, Reader: po.MakeReaderOptions()}
-	opened := make(chan error, 1)
-	go func() {
-		var err error
-		defer func() { opened <- err }()
-		defer guard.Recover(&err) // a panic on corrupt files would recur at every start
-		if db.pebble, err = pebble.Open(dir, po); err == nil && db.Failed() != nil {
-			_ = db.pebble.Close()
-		}
-	}()
 	var err error
-	select {
-	case err = <-opened:
-	case <-db.failure.Done():
-		fs.Abandon() // Pebble retries the first write to its MANIFEST indefinitely
-	}
-	if err = cmp.Or(db.Failed(), err); err == nil {
+	db.pebble, err = fs.OpenPebble(po)
+	if err == nil {
 		db.files = lsm.NewFiles(db.pebble, fs, dir)
 		return nil
 	}

@@ -247,6 +247,10 @@ var storeFields = []EngineField{
 
 	{"store_bytes", "cairn_store_bytes", 0, "compressed size of the store's files", "proportional to the data", "",
 		stat(func(s *engine.Stats) uint64 { return s.StoreBytes })},
+	{"name_index", "", 0, "state of the index that serves scans for a prefix: `none`, `building` or `ready`", "`none` until such a scan needs it", "`none` despite such scans: the server log has the cause",
+		stat(func(s *engine.Stats) string { return s.NameIndex })},
+	{"name_index_bytes", "cairn_name_index_bytes", 0, "size of that index's files", "10 to 40 bytes per key", "",
+		stat(func(s *engine.Stats) uint64 { return s.NameIndexBytes })},
 	{"store_memtables", "cairn_store_memtables", 0, "memtables that have not been flushed yet", "1 to 3", "close to `memtable-count`: writes will stall",
 		stat(func(s *engine.Stats) int64 { return s.MemTables })},
 	{"store_memtable_bytes", "cairn_store_memtable_bytes", 0, "memory used by memtables", "", "",

@@ -80,7 +80,7 @@ var genericCommands = []*command.Command{
 	},
 	{
 		Name: "keys", Arity: 2, Flags: command.ReadOnly | command.Slow, Run: keysCommand, ScanMemory: longScanMemory,
-		Group: "generic", Since: "1.0.0", Complexity: "O(N) where N is the number of keys on the node",
+		Group: "generic", Since: "1.0.0", Complexity: "O(N) where N is the number of keys that have the pattern's literal prefix",
 		Categories: []string{"keyspace", "dangerous"},
 		Summary:    "Returns all keys that match a glob pattern.",
 		Args: []arg.Doc{
@@ -246,7 +246,7 @@ var genericCommands = []*command.Command{
 	},
 	{
 		Name: "scan", Arity: -2, Flags: command.ReadOnly | command.Slow, Run: scan, ScanMemory: scanMemory,
-		Group: "generic", Since: "2.8.0", Complexity: "O(1) per call, O(N) for a full iteration over N keys",
+		Group: "generic", Since: "2.8.0", Complexity: "O(1) per call, O(N) for a full iteration over the N keys that have the pattern's literal prefix",
 		Categories: []string{"keyspace"},
 		Summary:    "Incrementally iterates over the keys of the database.",
 		Args: []arg.Doc{

@@ -37,9 +37,9 @@ func scanMemory(args [][]byte) (bytes int64) {
 
 func keysCommand(c *command.Ctx) {
 	begin, n := len(c.Out.Buf), 0
-	filter := engine.ScanFilter{Match: matcher(c.Args[1]), NamesOnly: true}
+	o := ScanOptions{pattern: c.Args[1], patterned: true}
 	left := c.Node.PendingDropFilter()
-	_, err := c.Node.Store.ScanFiltered(c.Txn, c.Node.Store.DB(c.DB), 0, scanAll, -1, filter, func(name []byte, _ engine.Record) {
+	_, err := c.Node.Store.ScanFiltered(c.Txn, c.Node.Store.DB(c.DB), 0, scanAll, -1, o.Filter(), func(name []byte, _ engine.Record) {
 		if !left(name) {
 			c.Out.Bulk(name)
 			n++
@@ -54,10 +54,11 @@ func keysCommand(c *command.Ctx) {
 
 // ScanOptions are the options that SCAN and CLUSTERSCAN share.
 type ScanOptions struct {
-	Count int64
-	match func(name []byte) bool
-	typ   string
-	typed bool // TYPE was given; an empty type selects no key
+	Count   int64
+	pattern []byte
+	typ     string
+	// patterned and typed are set if MATCH and TYPE were given, whose values may be empty.
+	patterned, typed bool
 }
 
 // ParseScanArgs parses the arguments after the cursor.
@@ -75,7 +76,7 @@ func ParseScanArgs(c *command.Ctx, args [][]byte) (o ScanOptions, ok bool) {
 				return o, false
 			}
 		case len(args) > 1 && command.EqualFold(args[0], "match"):
-			o.match = matcher(args[1])
+			o.pattern, o.patterned = args[1], true
 		case len(args) > 1 && command.EqualFold(args[0], "type"):
 			o.typ, o.typed = string(args[1]), true
 		default:
@@ -86,17 +87,14 @@ func ParseScanArgs(c *command.Ctx, args [][]byte) (o ScanOptions, ok bool) {
 	return o, true
 }
 
-// matcher returns engine.ScanFilter.Match for a pattern.
-func matcher(pattern []byte) func(name []byte) bool {
-	if glob.MatchAll(pattern) {
-		return nil
-	}
-	return func(name []byte) bool { return glob.Match(pattern, name, false) }
-}
-
 // Filter returns the filter for the option MATCH.
 func (o *ScanOptions) Filter() engine.ScanFilter {
-	return engine.ScanFilter{Match: o.match, NamesOnly: !o.typed, TypesOnly: o.typed}
+	f := engine.ScanFilter{NamesOnly: !o.typed, TypesOnly: o.typed}
+	if pattern := o.pattern; o.patterned && !glob.MatchAll(pattern) {
+		f.Match = func(name []byte) bool { return glob.Match(pattern, name, false) }
+		f.Prefix = glob.LiteralPrefix(string(pattern))
+	}
+	return f
 }
 
 // HasType reports whether the option TYPE selects a key.

@@ -42,6 +42,9 @@ type snapshotSender struct {
 	keyRate, byteRate *throttle.Throttle
 	payload           []byte // the part that has not been sent
 	denied            int64
+	// unreported is the number of keys in the slots that have been passed, minus those reported as
+	// examined. It is positive if a prefix has let the survey skip keys.
+	unreported int64
 }
 
 func (x *snapshotExport) send(ctx context.Context, pending *rdb.PendingSnapshot) (err error) {
@@ -98,7 +101,7 @@ func (s *snapshotSender) slots(set *slotmap.Set) error {
 		count = int(min(s.rate/10+1, maxStepKeys))
 	}
 	for _, db := range s.databases {
-		r := engine.SurveyRange{DB: s.store.DB(db.number), MaxKeys: count, MaxBytes: maxStepBytes}
+		r := engine.SurveyRange{DB: s.store.DB(db.number), MaxKeys: count, MaxBytes: maxStepBytes, Prefix: s.pattern.LiteralPrefix()}
 		if s.store.DBCounts(r.DB).Keys == 0 {
 			continue
 		}
@@ -142,9 +145,19 @@ func (s *snapshotSender) step(db exportedDB, r engine.SurveyRange) (next uint64,
 		}, spread[i])
 	}
 	if err == nil {
-		err = s.frame("examined", strconv.Itoa(examined))
+		err = s.frame("examined", strconv.FormatInt(s.progress(r, next, int64(examined)), 10))
 	}
 	return next, cmp.Or(err, s.keyRate.Wait(s.ctx, examined))
+}
+
+// progress returns the keys that a step has examined or skipped.
+func (s *snapshotSender) progress(r engine.SurveyRange, next uint64, examined int64) int64 {
+	for slot, _ := keys.ParseCursor(r.From); keys.Cursor(slot+1, 0) <= next; slot++ {
+		s.unreported += s.store.SlotDBCounts(slot, r.DB).Keys
+	}
+	n := max(examined, s.unreported)
+	s.unreported -= n
+	return n
 }
 
 func (s *snapshotSender) key(t *engine.Txn, db int, k engine.Key, rec engine.Record) error {

@@ -121,7 +121,7 @@ func surveyScan(c *command.Ctx) {
 	var failure error
 	var match func(name []byte) bool
 	if s.pattern != nil {
-		match = s.pattern.Match
+		match, s.Prefix = s.pattern.Match, s.pattern.LiteralPrefix()
 	}
 	ok = s.run(match, func(k *engine.SurveyedKey) {
 		if !s.selects(k) {

@@ -122,7 +122,9 @@ function draw() {
   // Bulk actions select keys by pattern alone, so they are offered only if the list has no other
   // filter.
   const bulk = pattern !== undefined && !type && keys.length > 0;
-  const seen = next && total ? ` Scanned about ${count(Math.min(scanned, total))} of ${count(total)}.` : '';
+  // A node skips the keys that lack the pattern's prefix, which only the cursor shows.
+  const passed = Math.max(scanned, pattern ? Math.round(total * next / 2 ** 31) : 0);
+  const seen = next && total ? ` Scanned about ${count(Math.min(passed, total))} of ${count(total)}.` : '';
   show(parts.found,
     el('div', { class: 'head' }, el('h2', null, heading()), el('span', { class: 'soft small' }, seen),
       el('span', { class: 'push' }, busy ? el('button', { class: 'tiny', onclick: () => { search.stopped = true; } }, 'Stop') : next && el('button', { class: 'tiny', onclick: () => more(keys.length + pageSize) }, 'Scan more'))),

@@ -19,7 +19,7 @@ func (d *Daemon) deriveDefaults() {
 	}
 	st := n.Store.Stats()
 	u := config.Usage{
-		Disk: int64(st.DiskTotal), Free: int64(st.DiskAvailable + st.Retention.Bytes), Data: int64(st.StoreBytes + st.SearchBytes),
+		Disk: int64(st.DiskTotal), Free: int64(st.DiskAvailable + st.Retention.Bytes), Data: int64(st.StoreBytes + st.SearchBytes + st.NameIndexBytes),
 	}
 	for db := range d.conf.Databases() {
 		u.Keys += n.Store.DBCounts(n.Store.DB(db)).Keys

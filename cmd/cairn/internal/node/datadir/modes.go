@@ -22,7 +22,7 @@ const (
 
 var (
 	// movable matches the entries that may be symbolic links to another disk.
-	movable = slices.Concat(ownNames, []string{"checkpoints", "log-damaged-*", "rollback", "search", "spill"})
+	movable = slices.Concat(ownNames, []string{"checkpoints", "log-damaged-*", "names", "rollback", "search", "spill"})
 	// sensitive matches the other entries that are known to hold data or secrets.
 	sensitive = []string{"*.rdb", "*.conf", "*.conf.*", "*.acl", "*.log*"}
 	// shareable matches operators' files that other users may need, and that Cairn does not write.

@@ -64,7 +64,7 @@ func (s *sink) database(ctx context.Context, shard Shard, db int) (err error) {
 		}
 		return s.emit(r)
 	}
-	filter := engine.ScanFilter{Match: pattern.Match}
+	filter := engine.ScanFilter{Match: pattern.Match, Prefix: pattern.LiteralPrefix()}
 	var names []string
 	for cursor := uint64(0); ctx.Err() == nil; names = names[:0] {
 		cursor, err = shard.Store.ScanFiltered(nil, shard.Store.DB(db), cursor, batch, -1, filter, func(name []byte, rec engine.Record) {

@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"github.com/cairndb/cairn/engine/keys"
+	"github.com/cairndb/cairn/server/glob"
 )
 
 const globCharacters = `*?[\`
@@ -26,25 +27,9 @@ func MatchesAll(pattern string) bool {
 	return rest != pattern && (rest == "" || rest == "?")
 }
 
-// literalPrefix returns the text with which all matches of a pattern start, and whether it is the
-// only match.
-func literalPrefix(pattern string) (prefix string, complete bool) {
-	var b strings.Builder
-	for i := 0; i < len(pattern); i++ {
-		if pattern[i] == '\\' && i+1 < len(pattern) {
-			i++
-		} else if strings.IndexByte(globCharacters, pattern[i]) >= 0 {
-			return b.String(), false
-		}
-		b.WriteByte(pattern[i])
-	}
-	return b.String(), pattern != ""
-}
-
-// OnlySlot returns the slot of all keys that match a pattern, if they have the same one. Keys are
-// stored in hash order, so this is the only way in which a pattern narrows a scan.
+// OnlySlot returns the slot of all keys that match a pattern, if they have the same one.
 func OnlySlot(pattern string) (slot uint16, ok bool) {
-	prefix, complete := literalPrefix(pattern)
-	_, afterBrace, _ := strings.Cut(prefix, "{")
-	return keys.Slot([]byte(prefix)), complete || strings.IndexByte(afterBrace, '}') > 0
+	prefix := glob.LiteralPrefix(pattern)
+	slot, ok = keys.PrefixSlot([]byte(prefix))
+	return slot, ok || pattern != "" && glob.IsLiteral(pattern)
 }

@@ -113,6 +113,8 @@ type walker struct {
 	limit           nodeLimit
 	mu              sync.Mutex
 	examined, total int64
+	// covered and cursors are the cursors that walk has covered, and that it will cover.
+	covered, cursors uint64
 }
 
 func (c *Client) newWalker(s Selection, subcommand string, options ...string) *walker {
@@ -167,7 +169,7 @@ func (w *walker) step(ctx context.Context, s span, count int64, options ...strin
 	if err != nil {
 		return nil, s, err
 	}
-	return replies, s, w.account(ctx, replies)
+	return replies, s, w.account(ctx, s, replies)
 }
 
 // shorten ends the span where a step ended.
@@ -181,12 +183,15 @@ func (s *span) shorten(step wire.Value) error {
 }
 
 // account reports progress, and pauses as long as the rate requires.
-func (w *walker) account(ctx context.Context, replies []reply) error {
+func (w *walker) account(ctx context.Context, covered span, replies []reply) error {
+	w.mu.Lock()
+	w.covered += covered.to - covered.from
+	w.mu.Unlock()
 	for _, r := range replies {
 		n := r.Field("examined").Int()
 		w.mu.Lock()
 		if w.examined += n; w.Progress != nil {
-			w.Progress(min(w.examined, w.total), w.total)
+			w.Progress(w.passed(), w.total)
 		}
 		w.mu.Unlock()
 		if err := w.limit.wait(ctx, r.node, int(n)); err != nil {
@@ -194,6 +199,16 @@ func (w *walker) account(ctx context.Context, replies []reply) error {
 		}
 	}
 	return nil
+}
+
+// passed estimates the keys that have been examined, or skipped for lacking the pattern's prefix.
+// mu must be held.
+func (w *walker) passed() int64 {
+	n := w.examined
+	if w.Match != "" && w.cursors > 0 {
+		n = max(n, int64(float64(w.total)*float64(w.covered)/float64(w.cursors)))
+	}
+	return min(n, w.total)
 }
 
 // slotSet is a set of slots.
@@ -234,6 +249,7 @@ func (w *walker) walk(ctx context.Context, slots *slotSet, fn func(context.Conte
 		if !slots[slot] {
 			continue
 		}
+		w.cursors += keys.CursorEnd / keys.Slots
 		shardSpans := &spans[1+slices.IndexFunc(shards, func(s wire.Shard) bool { return s.Has(int(slot)) })]
 		if s, n := slotSpan(slot), len(*shardSpans); n > 0 && (*shardSpans)[n-1].to == s.from {
 			(*shardSpans)[n-1].to = s.to
