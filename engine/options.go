@@ -126,7 +126,8 @@ type Options struct {
 	Spread func(t *Txn, k Key, r Record) error
 	// Scrubber, if set, returns the function that removes the remains of deleted data from a live
 	// value, or nil if the value of r cannot have any. Reclaim calls it for every key. unlink is
-	// the inverse of ReclaimOptions.KeepLinks. Set it to types.Scrubber.
+	// the inverse of ReclaimOptions.KeepLinks. Set it to types.Scrubber. If r is an inline value of a
+	// core type or of JSON, which have no such remains, it may have only its Type.
 	Scrubber func(r Record, unlink bool) Scrubber
 	// Verify validates the encoding of values, which this package does not interpret. Check calls
 	// it for each record. It returns an error if the record is invalid. For a spread value (one

@@ -26,7 +26,7 @@ func (p *purge) scrub() error {
 		for cursor, more := uint64(0), true; more; more = cursor != 0 {
 			var found []Key
 			var err error
-			cursor, err = s.Scan(nil, uint8(db), cursor, keysPerScrubScan, -1, func(name []byte, r Record) {
+			cursor, err = s.ScanFiltered(nil, uint8(db), cursor, keysPerScrubScan, -1, ScanFilter{TypesOnly: true}, func(name []byte, r Record) {
 				if s.o.Scrubber(r, !p.reclaim.KeepLinks) != nil {
 					found = append(found, Key{Slot: keys.Slot(name), DB: uint8(db), Name: bytes.Clone(name)})
 				}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"github.com/cairndb/cairn/engine/erasetest"
 	"github.com/cairndb/cairn/engine/fsutil"
@@ -469,4 +470,28 @@ func TestPurgeRewritesBlobFiles(t *testing.T) {
 		t.Error("wrong: no blob file was rewritten")
 	}
 	pt.verify()
+}
+
+func TestReclaimReadsNoSeparatedStrings(t *testing.T) {
+	var blobReads atomic.Int64
+	pt := newPurgeTest(t, func(o *Options) {
+		o.Scrubber = func(Record, bool) Scrubber { return nil }
+		o.FS = errorfs.Wrap(o.FS, errorfs.InjectorFunc(func(op errorfs.Op) error {
+			if op.Kind == errorfs.OpFileReadAt && strings.HasSuffix(op.Path, ".blob") {
+				blobReads.Add(1)
+			}
+			return nil
+		}))
+	})
+	for i := range 200 {
+		pt.put(fmt.Sprint("k", i), strings.Repeat(erasetest.Marker(), 100), 0)
+	}
+	pt.must(pt.s.Close())
+	pt.s = openTest(t, "d", pt.o)
+	before := blobReads.Load()
+	_, err := pt.s.Reclaim(t.Context(), ReclaimOptions{}, nil)
+	pt.must(err)
+	if n := blobReads.Load() - before; n > 10 {
+		t.Errorf("%d reads of blob files", n)
+	}
 }
