@@ -13,7 +13,7 @@ import (
 	"github.com/cairndb/cairn/engine/keys"
 )
 
-// This file keeps the index of key names (package names) equal to the store. scan_prefix.go reads it.
+// This file keeps the index of key names equal to the store. scan_prefix.go reads it.
 
 // openNames opens the index. The log must not have grown since the store was opened.
 func (s *Store) openNames() {
@@ -23,7 +23,7 @@ func (s *Store) openNames() {
 	}
 	s.names = names.Open(names.Options{
 		FS: s.db.LimitedFS(), Dir: s.dir.Join(datadir.NamesDir), Logger: s.o.Logger, Source: nameSource{s},
-		Cache: s.db.Cache(), MemTableBytes: max(s.o.MemTableBytes/4, 256<<10),
+		Cache: s.db.Cache(), MemTableBytes: max(s.o.MemTableBytes/4, 256<<10), NewPacer: s.db.NewPacer,
 	}, position)
 }
 

@@ -140,9 +140,9 @@ func (in *instance) save(position string) error {
 }
 
 func openInstance(o *Options, wakeWorker chan<- struct{}) (in *instance, err error) {
-	in = &instance{o: o, wake: wakeWorker, closing: make(chan struct{})}
+	in = &instance{o: o, wake: wakeWorker, closing: make(chan struct{}), build: builder{pace: o.NewPacer()}}
 	in.failure = storeerr.NewFailure(func(error) { wake.Notify(wakeWorker) })
-	fs := storefs.New(o.FS, storefs.Options{Dir: o.Dir, Failure: in.failure})
+	fs := storefs.New(o.FS, storefs.Options{Dir: o.Dir, Failure: in.failure, Lagging: &in.congested})
 	po := &pebble.Options{
 		FS:                 fs,
 		Cache:              o.Cache,

@@ -10,7 +10,6 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/cairndb/cairn/engine/internal/storeerr"
-	"github.com/cairndb/cairn/engine/internal/timeslice"
 	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/engine/wake"
 )
@@ -169,6 +168,7 @@ type builder struct {
 	slot       uint16
 	position   uint64 // see Source.ReadNames
 	generation uint32 // of the slot, when position was 0
+	pace       func()
 }
 
 // step reads names until there are enough to apply, or all slots are covered.
@@ -179,7 +179,6 @@ func (b *builder) step(in *instance) (err error) {
 		// A flush may have advanced the generation while ReadNames waited for its lock.
 		in.add(db, name, in.slots.all[b.slot].generation.Load())
 	}
-	slice := timeslice.Start()
 	for in.slots.missing.Load() > 0 && in.backlog.Load() < applyBytes {
 		s := &in.slots.all[b.slot]
 		if !s.uncovered.Load() {
@@ -197,7 +196,7 @@ func (b *builder) step(in *instance) (err error) {
 			in.slots.setCovered(b.slot, true)
 		}
 		in.pendingMu.Unlock()
-		slice.Step()
+		b.pace()
 	}
 	return nil
 }

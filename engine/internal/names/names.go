@@ -64,6 +64,8 @@ type Options struct {
 	// Cache is the store's block cache. The index takes its memory from it.
 	Cache         *pebble.Cache
 	MemTableBytes int64
+	// NewPacer returns a function that pauses the build while the store serves requests.
+	NewPacer func() func()
 }
 
 // Index is the index of one store. A nil Index lists nothing and records nothing.

@@ -176,6 +176,25 @@ func TestSampleOfSkewedData(t *testing.T) {
 	})
 }
 
+func TestTotalOfAPrefixIsExactInALargeDatabase(t *testing.T) {
+	sim.Run(t, func(t *testing.T, s *sim.Sim) {
+		n := startStandalone(t, s)
+		n.fill("other:%d", 9000, 10)
+		n.fill("tenant:%d", 30, 10)
+		c := n.open("+@all ~*")
+		c.exactKeys = 0
+		for deadline := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) {
+			u := n.usage(c, UsageOptions{Match: "tenant:*", TotalOnly: true})
+			if !u.Exact || u.Root.Keys != 30 || len(u.Examples) != maxExamples || time.Now().After(deadline) {
+				t.Fatalf("got %+v, with the root %+v", u, u.Root)
+			}
+			if u.Examined == 30 { // the node has built its index
+				return
+			}
+		}
+	})
+}
+
 // TestFailuresThatAreNotRetried covers the exceptions to the rules for idempotent requests.
 func TestFailuresThatAreNotRetried(t *testing.T) {
 	sim.Run(t, func(t *testing.T, s *sim.Sim) {

@@ -3,10 +3,12 @@ package keytool
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"strconv"
 	"sync"
 
+	"github.com/cairndb/cairn/server/glob"
 	"github.com/cairndb/cairn/server/wire"
 )
 
@@ -33,6 +35,8 @@ type UsageOptions struct {
 	Exact bool
 	// Deletable counts the keys that the user may delete, instead of those that the user may read.
 	Deletable bool
+	// TotalOnly permits a result without children and largest keys. Prefix must be empty.
+	TotalOnly bool
 }
 
 // Usage is the size of a database by prefix.
@@ -79,6 +83,15 @@ type group struct {
 	keys, bytes, squares, persistentKeys, persistentBytes float64
 }
 
+func groupOf(k Key, prefix string) group {
+	size := float64(k.Bytes)
+	g := group{prefix: prefix, keys: 1, bytes: size, squares: size * size}
+	if k.ExpireAt == 0 {
+		g.persistentKeys, g.persistentBytes = 1, size
+	}
+	return g
+}
+
 func parseGroup(v wire.Value) group {
 	if len(v.Elems) < 6 {
 		return group{}
@@ -90,6 +103,8 @@ func parseGroup(v wire.Value) group {
 // survey is the state of Usage.
 type survey struct {
 	walker *walker
+	// mustList is set if addListed may examine any number of keys.
+	mustList bool
 
 	mu     sync.Mutex
 	result Usage
@@ -103,24 +118,40 @@ func (c *Client) Usage(ctx context.Context, o UsageOptions) (*Usage, error) {
 	if err != nil {
 		return nil, err
 	}
-	w := c.newWalker(o.Selection, "USAGE", "PREFIX", o.Prefix, "SEPARATOR", o.Separator, "DEPTH", strconv.Itoa(o.Depth))
-	if o.Deletable {
-		w.options = append(w.options, "DELETABLE")
-	}
 	slots := slotsOf(o.Match, Escape(o.Prefix)+"*")
 	size := n.within(slots)
-	s := &survey{walker: w, tree: newTree(o.Separator)}
-	s.result = Usage{DB: o.DB, TotalKeys: n.keys, Exact: o.Exact || c.isSmall(size)}
-	if s.result.Exact {
-		w.total = size.keys
-		err = w.walk(ctx, slots, s.addExact)
-	} else {
-		err = s.sample(ctx, planSample(n.slots, slots))
+	exact := o.Exact || c.isSmall(size)
+	// USAGE examines every key, whereas SCAN can skip those that lack the pattern's prefix.
+	if o.TotalOnly && glob.LiteralPrefix(o.Match) != "" {
+		s := c.newSurvey(o, n, "SCAN")
+		s.mustList, s.walker.total = exact, size.keys
+		if err := s.walker.walk(ctx, slots, s.addListed); !errors.Is(err, errTooManyToList) {
+			return s.finish(o, true, err)
+		}
 	}
+	s := c.newSurvey(o, n, "USAGE", "PREFIX", o.Prefix, "SEPARATOR", o.Separator, "DEPTH", strconv.Itoa(o.Depth))
+	if !exact {
+		return s.finish(o, false, s.sample(ctx, planSample(n.slots, slots)))
+	}
+	s.walker.total = size.keys
+	return s.finish(o, true, s.walker.walk(ctx, slots, s.addExact))
+}
+
+func (c *Client) newSurvey(o UsageOptions, n keyspaceStats, subcommand string, options ...string) *survey {
+	if o.Deletable {
+		options = append(options, "DELETABLE")
+	}
+	return &survey{
+		walker: c.newWalker(o.Selection, subcommand, options...), tree: newTree(o.Separator), result: Usage{DB: o.DB, TotalKeys: n.keys},
+	}
+}
+
+// finish returns the result, unless err is set.
+func (s *survey) finish(o UsageOptions, exact bool, err error) (*Usage, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.result.Examined = w.examined
+	s.result.Exact, s.result.Examined = exact, s.walker.examined
 	s.result.Root = s.tree.report(o.Prefix, o.Top)
 	return &s.result, nil
 }
@@ -130,12 +161,46 @@ func (c *Client) isSmall(size slotSize) bool {
 	return size.keys <= c.exactKeys/20 || size.keys <= c.exactKeys && size.bytes <= 512<<20
 }
 
+// exactWeight is the weight of a key that stands only for itself.
+var exactWeight = weight{keys: 1, bytes: 1, expansion: 1, replicate: certain}
+
+// maxListed is the number of examined keys beyond which a sample is faster than a listing.
+const maxListed = 100_000
+
+var errTooManyToList = errors.New("too many keys to list")
+
+// addListed adds the keys of a step of SCAN to the root.
+func (s *survey) addListed(_ context.Context, _ span, replies []reply) error {
+	found, denied := batches(replies)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.result.Denied += denied
+	for _, b := range found {
+		for _, k := range b.Keys {
+			s.tree.add(groupOf(k, ""), exactWeight)
+			s.addExample(k)
+		}
+	}
+	s.walker.mu.Lock()
+	defer s.walker.mu.Unlock()
+	if s.walker.examined > maxListed && !s.mustList {
+		return errTooManyToList
+	}
+	return nil
+}
+
+func (s *survey) addExample(k Key) {
+	if u := &s.result; len(u.Examples) < maxExamples {
+		u.Examples = append(u.Examples, k.Name)
+	}
+}
+
 func (s *survey) addExact(_ context.Context, _ span, replies []reply) error {
 	for _, r := range replies {
 		small, large := s.parse(r)
 		s.mu.Lock()
 		for _, g := range append(small, large...) {
-			s.tree.add(g, weight{keys: 1, bytes: 1, expansion: 1, replicate: certain})
+			s.tree.add(g, exactWeight)
 		}
 		s.mu.Unlock()
 	}
@@ -153,20 +218,14 @@ func (s *survey) parse(r reply) (small, large []group) {
 	u := &s.result
 	u.Denied += r.Field("denied").Int()
 	for _, k := range parseKeys(r.Field("large")) {
-		size := float64(k.Bytes)
-		g := group{prefix: k.Payload, keys: 1, bytes: size, squares: size * size}
-		if k.Payload = ""; k.ExpireAt == 0 {
-			g.persistentKeys, g.persistentBytes = 1, size
-		}
-		large = append(large, g)
+		large = append(large, groupOf(k, k.Payload))
+		k.Payload = ""
 		u.Largest = append(u.Largest, k)
 	}
 	slices.SortFunc(u.Largest, func(a, b Key) int { return cmp.Compare(b.Bytes, a.Bytes) })
 	u.Largest = u.Largest[:min(len(u.Largest), maxLargest)]
 	for _, k := range parseKeys(r.Field("examples")) {
-		if len(u.Examples) < maxExamples {
-			u.Examples = append(u.Examples, k.Name)
-		}
+		s.addExample(k)
 	}
 	return small, large
 }
