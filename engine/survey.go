@@ -113,7 +113,7 @@ func (v *surveyor) readListed(page *names.Page) (next uint64) {
 		switch {
 		case !v.examine(e.Name):
 		case w.satisfiedByName(page, e, v.now):
-			v.key = SurveyedKey{Key: Key{Slot: w.p.Slot, DB: w.db, Name: e.Name}}
+			v.key = SurveyedKey{Slot: w.p.Slot, DB: w.db, Name: e.Name}
 			v.fn(&v.key)
 		case w.find(e, v.now):
 			v.visit()
@@ -149,7 +149,7 @@ func (v *surveyor) readStore(r cursorRange) (next uint64) {
 
 // describe sets k to the current key.
 func (w *metaIter) describe(k *SurveyedKey, now int64) (err error) {
-	*k = SurveyedKey{Key: Key{Slot: w.p.Slot, DB: w.db, Name: w.p.Name}}
+	*k = SurveyedKey{Slot: w.p.Slot, DB: w.db, Name: w.p.Name}
 	if s := w.skipped(); s.Len > 0 {
 		k.Record.Type, k.Expires, k.Bytes = s.Type(), s.Expires(), int64(len(w.it.Key()))+int64(s.Len)
 		return nil
