@@ -111,9 +111,11 @@ func (s *Store) ScanFiltered(t *Txn, db uint8, cursor uint64, count, slot int, f
 // visit calls fn for the current record if it is selected and live, and reports whether it counts
 // towards the page's size.
 func (w *metaIter) visit(now int64, fn func(name []byte, r Record)) bool {
-	if w.match != nil && !w.match(w.p.Name) {
-		return true
-	}
+	return w.match != nil && !w.match(w.p.Name) || w.visitLive(now, fn)
+}
+
+// visitLive calls fn for the current record if it is live, and reports whether it is.
+func (w *metaIter) visitLive(now int64, fn func(name []byte, r Record)) bool {
 	r, live := Record{}, true
 	if !w.trustsIndex() {
 		r, live = w.record(now)

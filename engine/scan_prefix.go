@@ -125,7 +125,7 @@ func (w *metaIter) visitListed(page *names.Page, now int64, fn func(name []byte,
 		case w.match != nil && !w.match(e.Name):
 		case w.satisfiedByName(page, e, now):
 			fn(e.Name, Record{})
-		case !w.find(e, now) || !w.visit(now, fn):
+		case !w.find(e, now) || !w.visitLive(now, fn):
 			w.wanted++
 		}
 		if w.err == nil && w.t != nil {
