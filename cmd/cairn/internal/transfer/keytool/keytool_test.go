@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/node/sim"
 	"github.com/cairndb/cairn/server/wire"
