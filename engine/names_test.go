@@ -93,13 +93,17 @@ func (p prefixScan) check(t testing.TB, s *Store) int {
 // is waiting for a flush.
 func (p prefixScan) awaitCost(t testing.TB, s *Store, want int) {
 	t.Helper()
-	poll.Until(t, fmt.Sprintf("a scan for %q that examines %d names", p.prefix, want), func() bool { return p.check(t, s) == want })
+	poll.Within(t, fmt.Sprintf("a scan for %q that examines %d names", p.prefix, want), 3*time.Minute, func() bool { return p.check(t, s) == want })
 }
 
 // awaitIndex scans until the index serves all slots.
 func awaitIndex(t testing.TB, s *Store) {
 	t.Helper()
-	poll.Until(t, "the index of names", func() bool {
+	// The build visits every slot, which is slow under the race detector. Scans would delay it.
+	poll.Within(t, "the index of names", 3*time.Minute, func() bool {
+		if s.names.Stats().State == "building" {
+			return false
+		}
 		_, examined := prefixScan{prefix: "absent", count: 1000}.run(t, s)
 		return examined == 0 && s.names.Stats().State == "ready"
 	})
@@ -201,7 +205,7 @@ func TestPrefixScanOfManyKeys(t *testing.T) {
 	awaitIndex(t, s)
 	for _, prefix := range prefixes {
 		scan := prefixScan{prefix: prefix, count: 100}
-		poll.Until(t, "a scan that examines few other names", func() bool { return scan.check(t, s) < matches+others/2 })
+		poll.Within(t, "a scan that examines few other names", 3*time.Minute, func() bool { return scan.check(t, s) < matches+others/2 })
 
 		// A scan sees the writes that precede it, even if an earlier scan has read the names.
 		page := 0
@@ -414,7 +418,7 @@ func TestPurgeErasesNameIndex(t *testing.T) {
 	pt.s = openTest(t, "d", pt.o)
 	pt.delete(name)
 	pt.purge()
-	poll.Until(t, "a new index", func() bool { return pt.s.names.Stats().State == "ready" })
+	poll.Within(t, "a new index", 3*time.Minute, func() bool { return pt.s.names.Stats().State == "ready" })
 	pt.must(pt.s.Close())
 	erasetest.Forbid(t, pt.fs, "d", name)
 }

@@ -13,7 +13,6 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
-	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"github.com/cairndb/cairn/engine/erasetest"
 	"github.com/cairndb/cairn/engine/fsutil"
@@ -473,25 +472,23 @@ func TestPurgeRewritesBlobFiles(t *testing.T) {
 }
 
 func TestReclaimReadsNoSeparatedStrings(t *testing.T) {
-	var blobReads atomic.Int64
+	var examined, withValue int
 	pt := newPurgeTest(t, func(o *Options) {
-		o.Scrubber = func(Record, bool) Scrubber { return nil }
-		o.FS = errorfs.Wrap(o.FS, errorfs.InjectorFunc(func(op errorfs.Op) error {
-			if op.Kind == errorfs.OpFileReadAt && strings.HasSuffix(op.Path, ".blob") {
-				blobReads.Add(1)
+		o.Scrubber = func(r Record, _ bool) Scrubber {
+			if examined++; len(r.Value) > 0 {
+				withValue++
 			}
 			return nil
-		}))
+		}
 	})
-	for i := range 200 {
+	const n = 200
+	for i := range n {
 		pt.put(fmt.Sprint("k", i), strings.Repeat(erasetest.Marker(), 100), 0)
 	}
 	pt.must(pt.s.Close())
 	pt.s = openTest(t, "d", pt.o)
-	before := blobReads.Load()
 	_, err := pt.s.Reclaim(t.Context(), ReclaimOptions{}, nil)
-	pt.must(err)
-	if n := blobReads.Load() - before; n > 10 {
-		t.Errorf("%d reads of blob files", n)
+	if pt.must(err); examined != n || withValue > 0 {
+		t.Errorf("examined %d of %d keys, and read the values of %d", examined, n, withValue)
 	}
 }
