@@ -363,9 +363,9 @@ func (t *Txn) retire(k Key, newID uint64, old *retired) error {
 	return nil
 }
 
-// A record whose value is in a corrupt blob file can still be replaced or deleted while keeping the
-// counters and the expiry index exact. Its key and length are in an sstable, and its expiry time is
-// in the index. It has no id, because records with an id are too short to be separated.
+// A record whose value is in a corrupt blob file can still be replaced or deleted. Its key and
+// length are in an sstable, and its expiry time is in the index. Only its id is lost. Few records
+// with an id are long enough to be separated; their sub-keys are orphaned, which Check reports.
 
 // retireUnreadable is retire for a record whose read failed with cause. It returns cause if too
 // little is known about the record.
