@@ -22,7 +22,8 @@ func (h *Histogram) add(d time.Duration) {
 	h.longest = max(h.longest, d)
 }
 
-func (h *Histogram) merge(other *Histogram) {
+// Merge adds the latencies of another histogram.
+func (h *Histogram) Merge(other *Histogram) {
 	for i := range other.counts {
 		h.counts[i] += other.counts[i]
 	}

@@ -18,7 +18,7 @@ func TestHistogram(t *testing.T) {
 		all = append(all, d)
 	}
 	h := &halves[0]
-	h.merge(&halves[1])
+	h.Merge(&halves[1])
 	slices.Sort(all)
 	for _, q := range []float64{0, 0.1, 0.2, 0.5, 0.99, 0.999, 1} {
 		want := all[min(int(q*float64(len(all))), len(all)-1)]

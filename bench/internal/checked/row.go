@@ -102,7 +102,7 @@ func (r *Row) Run(ctx context.Context, addr string, seed uint64) (units int, lat
 	latencies = new(Histogram)
 	for i := range clients {
 		units += clients[i].units
-		latencies.merge(&clients[i].latencies)
+		latencies.Merge(&clients[i].latencies)
 	}
 	if units == 0 {
 		return 0, nil, fmt.Errorf("%s: no request was completed", r.Name)

@@ -59,25 +59,8 @@ func Run(ctx context.Context, o harness.Options, program string, out io.Writer) 
 	}
 	fmt.Fprintf(out, "%d keys, %.1f GB on disk, %d MiB of memory, %d requests/s\n\n", o.Records, float64(size)/1e9, o.MemoryLimit>>20, rate)
 	fmt.Fprintln(out, "| Step | Time | p50 | p99 | p99.9 |\n|---|---|---|---|---|")
-	usual := func(ctx context.Context) error {
-		return wake.Sleep(ctx, time.Duration(checked.Sustained*float64(o.RowTime)))
-	}
-	for _, step := range []struct {
-		name string
-		run  func(context.Context) error
-	}{
-		{"Before", usual},
-		{"`keys delete`", b.keys("delete", "--match", "tenant:0:*")},
-		{"`keys purge`", b.keys("purge")},
-		{"After", usual},
-	} {
-		began := time.Now()
-		h, err := b.underLoad(ctx, step.run)
-		if err != nil {
-			return fmt.Errorf("%s: %w", step.name, err)
-		}
-		fmt.Fprintf(out, "| %s | %.0f s | %v | %v | %v |\n", step.name, time.Since(began).Seconds(),
-			h.Quantile(0.5).Round(time.Microsecond), h.Quantile(0.99).Round(time.Microsecond), h.Quantile(0.999).Round(time.Microsecond))
+	if err := b.measure(ctx, out); err != nil {
+		return err
 	}
 	want := o.Records - (o.Records+tenants-1)/tenants
 	v, err := n.Do("DBSIZE")
@@ -85,6 +68,42 @@ func Run(ctx context.Context, o harness.Options, program string, out io.Writer) 
 		err = fmt.Errorf("DBSIZE is %s, but %d keys should remain", v, want)
 	}
 	return err
+}
+
+// measure prints the rows.
+func (b *bench) measure(ctx context.Context, out io.Writer) error {
+	printRow := func(name string, took time.Duration, h *checked.Histogram) {
+		at := func(q float64) time.Duration { return h.Quantile(q).Round(time.Microsecond) }
+		fmt.Fprintf(out, "| %s | %.0f s | %v | %v | %v |\n", name, took.Seconds(), at(0.5), at(0.99), at(0.999))
+	}
+	usual := func(ctx context.Context) error {
+		return wake.Sleep(ctx, time.Duration(checked.Sustained*float64(b.RowTime)))
+	}
+	var erasure checked.Histogram
+	var erasureTime time.Duration
+	for _, step := range []struct {
+		name   string
+		run    func(context.Context) error
+		erases bool
+	}{
+		{"Before", usual, false},
+		{"`keys delete`", b.keys("delete", "--match", "tenant:0:*"), true},
+		{"`keys purge`", b.keys("purge"), true},
+		{"After", usual, false},
+	} {
+		began := time.Now()
+		h, err := b.underLoad(ctx, step.run)
+		if err != nil {
+			return fmt.Errorf("%s: %w", step.name, err)
+		}
+		took := time.Since(began)
+		if printRow(step.name, took, h); step.erases {
+			erasure.Merge(h)
+			erasureTime += took
+		}
+	}
+	printRow("Delete and purge", erasureTime, &erasure)
+	return nil
 }
 
 // keys returns a step that runs a subcommand of "cairn keys".
