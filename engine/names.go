@@ -113,6 +113,8 @@ type nameSource struct{ s *Store }
 
 func (n nameSource) Keys() int64 { return n.s.counters.TotalKeys() }
 
+func (n nameSource) Purging() bool { return n.s.purger.running.Load() > 0 }
+
 // HasRoom ensures that the index never causes an eviction or a rejected write.
 func (n nameSource) HasRoom(bytes int64) bool {
 	s := n.s

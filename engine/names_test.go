@@ -99,7 +99,7 @@ func (p prefixScan) awaitCost(t testing.TB, s *Store, want int) {
 // awaitIndex scans until the index serves all slots.
 func awaitIndex(t testing.TB, s *Store) {
 	t.Helper()
-	// The build visits every slot, which is slow under the race detector. Scans would delay it.
+	// The build visits every slot, which is slow under the race detector. Scans would add to that.
 	poll.Within(t, "the index of names", 3*time.Minute, func() bool {
 		if s.names.Stats().State == "building" {
 			return false
@@ -278,7 +278,7 @@ func TestFlushDuringNameIndexBuild(t *testing.T) {
 		name = fmt.Sprint("a:", i)
 	}
 	withGlobalLock(t, s, func(tx *Txn) error {
-		s.names.NoteScan(math.MaxInt32, 0)
+		s.names.NoteScan(math.MaxInt32, 0, false)
 		poll.Until(t, "the build", func() bool { return s.names.Stats().State == "building" })
 		err := tx.FlushAll()
 		for i := range otherKeys {

@@ -11,8 +11,9 @@ import (
 // it is then called again in a new transaction. from is nil at first, and next is nil at the end.
 type Scrubber func(t *Txn, k Key, r Record, from []byte) (next []byte, err error)
 
-// keysPerScrubScan is the number of keys that a purge examines between two pauses.
-const keysPerScrubScan = 1000
+// keysPerScrubScan is the number of keys that a purge examines between two pauses. They take about
+// half a millisecond.
+const keysPerScrubScan = 256
 
 // scrub applies Options.Scrubber to every key.
 func (p *purge) scrub() error {

@@ -172,6 +172,7 @@ type metaIter struct {
 
 	paced int // calls of pace
 	slice timeslice.Timer
+	pause func() // replaces slice in background work
 }
 
 const (
@@ -186,6 +187,8 @@ func (w *metaIter) pace() {
 	const keysPerCheck = 32
 	switch w.paced++; {
 	case w.paced%keysPerCheck != 0 || w.t != nil && w.t.holdsSlots():
+	case w.pause != nil:
+		w.pause()
 	case w.paced == keysPerCheck:
 		w.slice = timeslice.Start()
 	default:
@@ -346,7 +349,7 @@ func (w *metaIter) record(now int64) (r Record, live bool) {
 }
 
 func (w *metaIter) close() {
-	w.s.names.NoteScan(w.yield.examined, w.yield.matched)
+	w.s.names.NoteScan(w.yield.examined, w.yield.matched, w.pause != nil)
 	w.noteWastedSteps()
 	if err := w.it.Close(); err != nil && w.err == nil {
 		w.err = err

@@ -20,6 +20,9 @@ type SurveyRange struct {
 	Need Need
 	// Prefix, if not empty, allows the survey to skip the keys that lack it, without counting them.
 	Prefix string
+	// Background makes the survey pause like a compaction while the store serves other requests. The
+	// transaction must hold no locks.
+	Background bool
 }
 
 // SurveyedKey is a key that Survey has found. It is valid only during the callback.
@@ -59,6 +62,9 @@ func (t *Txn) SurveyMatching(r SurveyRange, match func(name []byte) bool, fn fun
 	}
 	w := &metaIter{s: s, t: t, db: r.DB, wanted: r.MaxKeys, match: match, need: r.Need}
 	defer w.close()
+	if r.Background {
+		w.pause = s.db.NewPacer()
+	}
 	v := surveyor{w: w, maxBytes: r.MaxBytes, now: s.beginRead(t), fn: fn}
 	if page, ok := w.list(r.Prefix, span); ok {
 		next = v.readListed(&page)

@@ -121,33 +121,49 @@ func (g *grant) CumulativeStats(stats pebble.CompactionGrantHandleStats) {
 	g.workTime += slice
 	speed := float64(stats.CumWriteBytes) / g.workTime.Seconds()
 	c.speed.Store(math.Float64bits(speed))
-	g.pause(slice, speed)
-}
-
-// NewPacer returns a function that paces its caller like a compaction. It is for work that Pebble
-// does not report, such as a blob file rewrite.
-func (c *Scheduler) NewPacer() func() {
-	g := &grant{scheduler: c, since: time.Now()}
-	return func() {
-		if slice := time.Since(g.since); slice >= 2*timeslice.Short {
-			g.pause(slice, 0)
-		}
-	}
-}
-
-// pause ends a time slice.
-func (g *grant) pause(slice time.Duration, speed float64) {
-	c := g.scheduler
-	if load := c.load(); load.Activity != g.activity {
-		g.activity = load.Activity
-		idle := max(float64(max(c.count(), 1))/load.Share(speed, c.limit)-1, 0)
-		time.Sleep(time.Duration(idle * float64(min(slice, maxPacedWork))))
-	}
+	time.Sleep(g.idleTime(slice, speed))
 	g.since = time.Now()
+}
+
+// idleTime returns how long to pause after a time slice.
+func (g *grant) idleTime(slice time.Duration, speed float64) time.Duration {
+	c := g.scheduler
+	load := c.load()
+	if load.Activity == g.activity {
+		return 0
+	}
+	g.activity = load.Activity
+	idle := max(float64(max(c.count(), 1))/load.Share(speed, c.limit)-1, 0)
+	return time.Duration(idle * float64(min(slice, maxPacedWork)))
 }
 
 // Done releases the compaction's permit.
 func (g *grant) Done() {
 	g.scheduler.release()
 	wake.Notify(g.scheduler.changed)
+}
+
+// NewPacer returns a function that paces its caller like a compaction. It is for work that Pebble
+// does not report, such as a blob file rewrite. All pacers take turns in one share.
+func (c *Scheduler) NewPacer() func() {
+	g := &grant{scheduler: c, since: time.Now(), activity: c.load().Activity}
+	return func() {
+		slice := time.Since(g.since)
+		if slice < timeslice.Short {
+			return
+		}
+		if idle := g.idleTime(slice, 0); idle > 0 {
+			time.Sleep(time.Until(c.nextTurn(idle)))
+		}
+		g.since = time.Now()
+	}
+}
+
+// nextTurn reserves a time slice that starts an idle time after the last reserved one.
+func (c *Scheduler) nextTurn(idle time.Duration) time.Time {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	start := time.Now().Add(max(time.Until(c.turnsEnd), 0) + idle)
+	c.turnsEnd = start.Add(timeslice.Short)
+	return start
 }

@@ -35,9 +35,10 @@ type Scheduler struct {
 	running int
 	waiting bool // a compaction was denied and is waiting
 	closed  bool
-	// activity is the last Load.Activity that needsAnother has seen, at activeAt.
+	// activity is the last Load.Activity that share has seen, at activeAt.
 	activity uint64
 	activeAt time.Time
+	turnsEnd time.Time // see nextTurn
 }
 
 // grantInterval is how often the scheduler checks whether a waiting compaction may run.
@@ -104,12 +105,26 @@ func (c *Scheduler) tryAcquire() bool {
 // is not needed would be wasteful: while a running compaction occupies the base level, Pebble can
 // only pick an intra-L0 compaction, which does not reduce the compaction debt.
 func (c *Scheduler) needsAnother() bool {
+	share, serving := c.share()
+	return !serving || share > float64(c.running)
+}
+
+// Pacing reports whether compactions are currently slowed down for the sake of clients.
+func (c *Scheduler) Pacing() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	share, serving := c.share()
+	return serving && share < float64(c.limit)
+}
+
+// share returns the current Load.Share, and whether the store has been active recently. mu must be
+// held.
+func (c *Scheduler) share() (share float64, serving bool) {
 	load := c.load()
 	if load.Activity != c.activity {
 		c.activity, c.activeAt = load.Activity, time.Now()
 	}
-	idle := time.Since(c.activeAt) >= grantInterval
-	return idle || load.Share(math.Float64frombits(c.speed.Load()), c.limit) > float64(c.running)
+	return load.Share(math.Float64frombits(c.speed.Load()), c.limit), time.Since(c.activeAt) < grantInterval
 }
 
 // count returns the number of running compactions.

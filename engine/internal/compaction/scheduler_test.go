@@ -1,6 +1,7 @@
 package compaction
 
 import (
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/cairndb/cairn/engine/internal/timeslice"
 	"github.com/cairndb/cairn/tools/bubble"
 )
 
@@ -107,4 +109,64 @@ func TestSecondCompactionStartsOnlyIfNeeded(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestPacerIgnoresEarlierRequests(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		load := Load{Activity: 1, MaxDepth: 4}
+		pace := NewScheduler(2, func() Load { return load }).NewPacer()
+		work := func() (paused time.Duration) {
+			time.Sleep(time.Millisecond)
+			start := time.Now()
+			pace()
+			return time.Since(start)
+		}
+		if paused := work(); paused != 0 {
+			t.Errorf("the work paused for %v in an idle store", paused)
+		}
+		if load.Activity++; work() == 0 {
+			t.Error("the work did not pause after a request")
+		}
+	})
+}
+
+func TestPacingNeedsClientsAndSlack(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		load := Load{Activity: 1, MaxDepth: 4}
+		s := NewScheduler(2, func() Load { return load })
+		if !s.Pacing() {
+			t.Error("no pacing after a request")
+		}
+		if time.Sleep(grantInterval); s.Pacing() {
+			t.Error("pacing in an idle store")
+		}
+		if load.Activity, load.Depth = 2, 4; s.Pacing() {
+			t.Error("pacing although level 0 is full")
+		}
+	})
+}
+
+func TestPacersTakeTurns(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		var requests atomic.Uint64
+		s := NewScheduler(2, func() Load { return Load{Activity: requests.Add(1), MaxDepth: 4} })
+		var slices atomic.Int64
+		var pacers sync.WaitGroup
+		end := time.Now().Add(time.Second)
+		for range 3 {
+			pacers.Go(func() {
+				for pace := s.NewPacer(); time.Now().Before(end); pace() {
+					time.Sleep(timeslice.Short)
+					slices.Add(1)
+				}
+			})
+		}
+		pacers.Wait()
+		if work := time.Duration(slices.Load()) * timeslice.Short; work.Round(10*time.Millisecond) != 200*time.Millisecond {
+			t.Errorf("three pacers worked for %v in a second, want 200 ms together", work)
+		}
+	})
 }

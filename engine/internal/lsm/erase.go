@@ -39,5 +39,8 @@ func (d *DB) rewritePacer() func() {
 	return d.NewPacer()
 }
 
+// erasesAtPace implements storefs.Options.Gradual.
+func (d *DB) erasesAtPace() bool { return d.eraser.Running() && d.scheduler.Load().Pacing() }
+
 // NewPacer returns a function that paces its caller like a compaction. Call it frequently.
 func (d *DB) NewPacer() func() { return d.scheduler.Load().NewPacer() }

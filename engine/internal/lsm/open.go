@@ -34,7 +34,8 @@ func Open(o Options) (*DB, error) {
 	}
 	d.fs = storefs.New(disk, storefs.Options{
 		Log: o.Log, Ballast: o.Ballast, Lagging: o.Lagging, Failure: o.Failure, OnCorrupt: d.noteCorrupt,
-		Dir: o.Dir, OnReadError: o.OnReadError, Unlogged: o.Log == nil && !o.ReadOnly, RewritePacer: d.rewritePacer,
+		Dir: o.Dir, OnReadError: o.OnReadError, Unlogged: o.Log == nil && !o.ReadOnly,
+		RewritePacer: d.rewritePacer, Gradual: d.erasesAtPace,
 	})
 	err := d.inspect()
 	if err == nil {

@@ -128,6 +128,7 @@ func (in *instance) save(position string) error {
 	if err != nil {
 		return err
 	}
+	in.pacing.hurried.Store(true)
 	flushed, err := in.db.AsyncFlush()
 	if err != nil {
 		return err
@@ -140,9 +141,10 @@ func (in *instance) save(position string) error {
 }
 
 func openInstance(o *Options, wakeWorker chan<- struct{}) (in *instance, err error) {
-	in = &instance{o: o, wake: wakeWorker, closing: make(chan struct{}), build: builder{pace: o.NewPacer()}}
+	in = &instance{o: o, wake: wakeWorker, closing: make(chan struct{})}
+	in.build.pace = in.newPacer()
 	in.failure = storeerr.NewFailure(func(error) { wake.Notify(wakeWorker) })
-	fs := storefs.New(o.FS, storefs.Options{Dir: o.Dir, Failure: in.failure, Lagging: &in.congested})
+	fs := storefs.New(o.FS, storefs.Options{Dir: o.Dir, Failure: in.failure, Lagging: &in.congested, TablePacer: in.newPacer})
 	po := &pebble.Options{
 		FS:                 fs,
 		Cache:              o.Cache,
@@ -153,7 +155,7 @@ func openInstance(o *Options, wakeWorker chan<- struct{}) (in *instance, err err
 		MemTableStopWritesThreshold: 1 << 20,
 		L0StopWritesThreshold:       math.MaxInt32,
 		// A list seeks in every sublevel, and new names are spread over all of the next level.
-		L0CompactionThreshold: 8,
+		L0CompactionThreshold: 2 * compactionDepth,
 		LBaseMaxBytes:         8 * o.MemTableBytes,
 		MaxManifestFileSize:   1 << 20,
 		Logger:                pebbleLogger{o.Logger, in.failure},

@@ -50,7 +50,8 @@ type instance struct {
 	congested atomic.Bool  // set while Pebble has too many memtables
 	diskBytes atomic.Int64
 
-	build builder
+	build  builder
+	pacing pacing
 }
 
 // add appends a change to the pending ones. A generation of 0 deletes the name. pendingMu must be
@@ -112,8 +113,10 @@ func (in *instance) maintain() (time.Duration, error) {
 	if !in.o.Source.HasRoom(in.diskBytes.Load()) {
 		return 0, errNoRoom
 	}
+	memTables := float64(m.MemTable.Size) / float64(in.o.MemTableBytes)
+	in.pacing.hurried.Store(m.Levels[0].Sublevels >= hurryDepth || memTables > maxMemTables-1)
 	// Pebble's own limit would block readers, and would block indefinitely if flushes fail.
-	if in.congested.Store(int64(m.MemTable.Size) > maxMemTables*in.o.MemTableBytes); in.congested.Load() {
+	if in.congested.Store(memTables > maxMemTables); in.congested.Load() {
 		return flushPoll, nil
 	}
 	in.mu.Lock()
@@ -122,12 +125,16 @@ func (in *instance) maintain() (time.Duration, error) {
 	if err != nil || in.slots.missing.Load() == 0 {
 		return roomPoll, err
 	}
+	if in.buildWaits(m) {
+		return buildPoll, nil
+	}
 	return 0, in.build.step(in)
 }
 
 // close waits for the readers, and closes Pebble without flushing it. Changes may still be recorded.
 func (in *instance) close() {
 	close(in.closing)
+	in.pacing.hurried.Store(true)
 	in.use.Lock()
 	defer in.use.Unlock()
 	in.failOn(in.db.Close())

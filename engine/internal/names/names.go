@@ -40,6 +40,8 @@ const (
 	roomPoll = 10 * time.Second
 	// flushPoll is how often the index checks whether Pebble has caught up.
 	flushPoll = 5 * time.Millisecond
+	// buildPoll is how often a waiting build checks whether it may continue.
+	buildPoll = 20 * time.Millisecond
 )
 
 var errNoRoom = errors.New("the data needs its disk space")
@@ -50,6 +52,8 @@ type Source interface {
 	Keys() int64
 	// HasRoom reports whether the disk has room for an index of this size.
 	HasRoom(bytes int64) bool
+	// Purging reports whether a purge is running. The build waits for it, because it calls Erase.
+	Purging() bool
 	// ReadNames reads some names of a slot, starting at a position, which is 0 at first. It passes
 	// them to add while it holds the slot's read lock. It returns the next position, or 0 at the end.
 	ReadNames(slot uint16, position uint64, add func(db uint8, name []byte)) (next uint64, err error)
@@ -64,7 +68,7 @@ type Options struct {
 	// Cache is the store's block cache. The index takes its memory from it.
 	Cache         *pebble.Cache
 	MemTableBytes int64
-	// NewPacer returns a function that pauses the build while the store serves requests.
+	// NewPacer returns a function that pauses background work while the store serves requests.
 	NewPacer func() func()
 }
 
@@ -127,12 +131,19 @@ func (x *Index) Erase() error {
 }
 
 // NoteScan reports that a scan of the store has examined some names, of which matched had its
-// prefix.
-func (x *Index) NoteScan(examined, matched int) {
-	if x == nil || x.current.Load() != nil {
+// prefix. Unless the scan is background work, its waste also speeds up a running build.
+func (x *Index) NoteScan(examined, matched int, background bool) {
+	if x == nil {
 		return
 	}
-	switch waste := x.waste.Add(int64(examined - sparse*matched)); {
+	wasted := examined - sparse*matched
+	if in := x.current.Load(); in != nil {
+		if !background && wasted > 0 && in.slots.missing.Load() > 0 {
+			in.pacing.addCredit(wasted)
+		}
+		return
+	}
+	switch waste := x.waste.Add(int64(wasted)); {
 	case waste < 0:
 		x.waste.Store(0)
 	case waste >= buildWaste:

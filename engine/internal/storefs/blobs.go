@@ -118,11 +118,11 @@ func VerifyBlob(disk vfs.FS, path string, f vfs.File) error {
 	if err := b.readFooter(); err != nil {
 		return err
 	}
-	return b.readBlocks()
+	return b.readBlocks(nil)
 }
 
-// readBlocks reads and verifies every block of the file.
-func (b *blobFile) readBlocks() error {
+// readBlocks reads and verifies every block of the file. pace may be nil.
+func (b *blobFile) readBlocks(pace func()) error {
 	if b.format != blobFormat {
 		return nil
 	}
@@ -141,6 +141,9 @@ func (b *blobFile) readBlocks() error {
 	starts := colblk.DecodeColumn(&columns, 1, n, colblk.DataTypeUint, colblk.DecodeUnsafeUints)
 	blocks := &blocksum.Reader{File: b.File}
 	for i := 1; i < n; i++ {
+		if pace != nil {
+			pace()
+		}
 		from, to := starts.At(i-1), starts.At(i)
 		if from+block.TrailerLen > to || to > b.index.Offset {
 			return b.fs.corruptionError(b.name, "invalid block range %d to %d", from, to)
@@ -179,5 +182,5 @@ func (fs *FS) beforeRewrite() error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(f.readBlocks(), f.Close())
+	return errors.Join(f.readBlocks(newPace(fs.o.RewritePacer)), f.Close())
 }

@@ -2,6 +2,7 @@ package storefs
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -19,6 +20,9 @@ type input struct {
 }
 
 func (fs *FS) openInput(name string, opts []vfs.OpenOption) (vfs.File, error) {
+	if slices.Contains(opts, vfs.SequentialReadsOption) && fs.gradual() {
+		opts = nil // the option doubles the kernel's readahead
+	}
 	f, err := fs.FS.Open(name, opts...)
 	if err != nil {
 		fs.readFailed(name)

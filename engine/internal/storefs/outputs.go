@@ -24,37 +24,40 @@ var errBlobUnfinished = errors.New("engine: failed to finish a blob file")
 
 // output wraps a new sstable or blob file that Pebble is about to write.
 func (fs *FS) output(name string, f vfs.File, c vfs.DiskWriteCategory) vfs.File {
-	guarded := func() guardedFile {
-		return guardedFile{File: newBufferedFile(f), fs: fs, timeSlice: timeslice.New(fs.o.Lagging)}
+	guarded := func(newPacer func() func()) guardedFile {
+		return guardedFile{
+			File: newBufferedFile(&gradualFile{File: f, fs: fs}), fs: fs,
+			timeSlice: timeslice.New(fs.o.Lagging), pace: newPace(newPacer),
+		}
 	}
 	switch {
+	case strings.HasSuffix(name, BlobSuffix) && c == rewriteCategory:
+		fs.rewritten.Store(new(make(chan struct{})))
+		return &blobOutput{guardedFile: guarded(fs.o.RewritePacer), rewrite: true}
 	case strings.HasSuffix(name, BlobSuffix):
-		out := &blobOutput{guardedFile: guarded(), rewrite: c == rewriteCategory}
-		if out.rewrite {
-			ends := make(chan struct{})
-			if fs.rewritten.Store(&ends); fs.o.RewritePacer != nil {
-				out.pace = fs.o.RewritePacer()
-			}
-		}
-		return out
+		return &blobOutput{guardedFile: guarded(nil)}
 	case strings.HasSuffix(name, TableSuffix):
-		return &tableOutput{guardedFile: guarded(), before: fs.blobsFailed.Load()}
+		return &tableOutput{guardedFile: guarded(fs.o.TablePacer), before: fs.blobsFailed.Load()}
 	}
 	return &guardedFile{File: f, fs: fs}
+}
+
+// newPace calls a pacer of Options, which may be nil.
+func newPace(pacer func() func()) func() {
+	if pacer == nil {
+		return nil
+	}
+	return pacer()
 }
 
 // blobOutput is a blob file that is being written.
 type blobOutput struct {
 	guardedFile
 	rewrite bool
-	pace    func() // may be nil
 	err     error
 }
 
 func (f *blobOutput) Write(p []byte) (int, error) {
-	if f.pace != nil {
-		f.pace()
-	}
 	if f.err == nil {
 		_, f.err = f.guardedFile.Write(p)
 	}

@@ -47,9 +47,13 @@ type Options struct {
 	Ballast string
 	// Lagging is passed to timeslice.New for flushes and compactions.
 	Lagging *atomic.Bool
-	// RewritePacer, if not nil, is called at the start of a blob file rewrite. Unless it returns
-	// nil, its result is called before each write.
+	// RewritePacer, if not nil, is called at the start of each phase of a blob file rewrite. Unless it
+	// returns nil, its result is called for each block.
 	RewritePacer func() (pace func())
+	// TablePacer is like RewritePacer, for each new table.
+	TablePacer func() (pace func())
+	// Gradual, if not nil, reports whether the latency of reads takes priority; see gradual.go.
+	Gradual func() bool
 	// Failure makes every write fail once it is set.
 	Failure *storeerr.Failure
 	// OnCorrupt is called for a corrupt blob file. It may be nil.
@@ -231,6 +235,9 @@ func (fs *FS) Remove(name string) error {
 	if fs.o.Failure.Err() != nil {
 		return errStoreFailed
 	}
+	if isDataFile(name) && fs.gradual() {
+		return fs.removeGradually(name)
+	}
 	return fs.FS.Remove(name)
 }
 
@@ -288,10 +295,13 @@ type guardedFile struct {
 	vfs.File
 	fs        *FS
 	timeSlice timeslice.Timer // for the flush or compaction that writes the file
+	pace      func()          // may be nil
 }
 
 func (f *guardedFile) Write(p []byte) (int, error) {
-	f.timeSlice.Step()
+	if f.timeSlice.Step(); f.pace != nil {
+		f.pace()
+	}
 	if err := f.fs.checkFailed(); err != nil {
 		return 0, err
 	}

@@ -1,0 +1,6 @@
+//go:build !linux
+
+package storefs
+
+// shrinkUnshared does nothing, because only Linux can tell that no reader has the file open.
+func shrinkUnshared(uintptr, int64) {}
