@@ -20,8 +20,8 @@ type SurveyRange struct {
 	Need Need
 	// Prefix, if not empty, allows the survey to skip the keys that lack it, without counting them.
 	Prefix string
-	// Background makes the survey pause like a compaction while the store serves other requests. The
-	// transaction must hold no locks.
+	// Background makes the survey pause like a compaction while the store serves other requests,
+	// unless the transaction holds locks.
 	Background bool
 }
 

@@ -144,7 +144,7 @@ func (g *grant) Done() {
 }
 
 // NewPacer returns a function that paces its caller like a compaction. It is for work that Pebble
-// does not report, such as a blob file rewrite. All pacers take turns in one share.
+// does not report, such as a blob file rewrite. Together, all pacers use one Load.Share.
 func (c *Scheduler) NewPacer() func() {
 	g := &grant{scheduler: c, since: time.Now(), activity: c.load().Activity}
 	return func() {

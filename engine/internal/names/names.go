@@ -52,7 +52,7 @@ type Source interface {
 	Keys() int64
 	// HasRoom reports whether the disk has room for an index of this size.
 	HasRoom(bytes int64) bool
-	// Purging reports whether a purge is running. The build waits for it, because it calls Erase.
+	// Purging reports whether a purge is running. The build waits, because a purge ends with Erase.
 	Purging() bool
 	// ReadNames reads some names of a slot, starting at a position, which is 0 at first. It passes
 	// them to add while it holds the slot's read lock. It returns the next position, or 0 at the end.
@@ -140,6 +140,7 @@ func (x *Index) NoteScan(examined, matched int, background bool) {
 	if in := x.current.Load(); in != nil {
 		if !background && wasted > 0 && in.slots.missing.Load() > 0 {
 			in.pacing.addCredit(wasted)
+			wake.Notify(x.wake)
 		}
 		return
 	}

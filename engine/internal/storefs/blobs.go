@@ -141,7 +141,7 @@ func (b *blobFile) readBlocks(pace func()) error {
 	starts := colblk.DecodeColumn(&columns, 1, n, colblk.DataTypeUint, colblk.DecodeUnsafeUints)
 	blocks := &blocksum.Reader{File: b.File}
 	for i := 1; i < n; i++ {
-		if pace != nil {
+		if pace != nil && !b.fs.urgent() {
 			pace()
 		}
 		from, to := starts.At(i-1), starts.At(i)

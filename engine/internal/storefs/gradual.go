@@ -10,14 +10,20 @@ import (
 )
 
 // A disk may serve no reads while it flushes its write cache, or discards the blocks of a deleted
-// file. Both take time in proportion to the data: about 30 ms for a blob file on a virtual disk. A
-// purge replaces every file, so these stalls would determine the clients' 99th percentile. While
-// Options.Gradual holds, files are therefore read, synced and freed in small parts.
+// file. Both take time in proportion to the data: about 30 ms for a blob file on a virtual disk with
+// ext4 and no journal. A purge replaces every file, so these stalls would determine the clients'
+// 99th percentile. While Options.Gradual holds, files are therefore read, synced and freed in parts.
 
 // gradualBytes is the size of a part, which takes the disk well under a millisecond.
 const gradualBytes = 256 << 10
 
-func (fs *FS) gradual() bool { return fs.o.Gradual != nil && fs.o.Gradual() }
+func (fs *FS) gradual() bool { return fs.o.Gradual != nil && !fs.urgent() && fs.o.Gradual() }
+
+// urgent reports whether slowing a job down could stall writes: the store is lagging, or another
+// job is waiting for a blob file rewrite.
+func (fs *FS) urgent() bool {
+	return fs.o.Lagging != nil && fs.o.Lagging.Load() || fs.rewriteWaiters.Load() > 0
+}
 
 // gradualFile is a new table or blob file.
 type gradualFile struct {

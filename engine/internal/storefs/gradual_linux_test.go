@@ -7,14 +7,17 @@ import (
 	iofs "io/fs"
 	"os"
 	"path/filepath"
+	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"github.com/cairndb/cairn/engine/fsutil"
 	"github.com/cairndb/cairn/engine/internal/storeerr"
+	"github.com/cairndb/cairn/tools/bubble"
 )
 
 func gradualFS(disk vfs.FS, gradual bool) *FS {
@@ -153,6 +156,41 @@ func TestGradualRemoval(t *testing.T) {
 		disk := onOp(vfs.Default, errorfs.OpFileSync, func() error { return syscall.EIO })
 		if size := remove(t, disk, create(t)); size != int64(len(content)) {
 			t.Errorf("the file was truncated to %d bytes", size)
+		}
+	})
+}
+
+func TestLaggingStoreIsNotSlowedDown(t *testing.T) {
+	t.Parallel()
+	slowed := false
+	fs := gradualFS(onOp(vfs.NewMem(), errorfs.OpFileSyncData, func() error { slowed = true; return nil }), true)
+	fs.o.TablePacer = func() func() { return func() { slowed = true } }
+	fs.o.Lagging = new(atomic.Bool)
+	fs.o.Lagging.Store(true)
+	if err := writeInPages(fs, "000001.sst", 2*gradualBytes); err != nil || slowed {
+		t.Errorf("slowed down: %v; error: %v", slowed, err)
+	}
+}
+
+func TestAwaitedRewriteDoesNotPause(t *testing.T) {
+	t.Parallel()
+	bubble.Test(t, func(t *testing.T) {
+		pauses := 0
+		fs := gradualFS(vfs.NewMem(), true)
+		fs.o.RewritePacer = func() func() { return func() { pauses++ } }
+		output, err1 := fs.Create("000002.blob", rewriteCategory)
+		fs.BeginRewrite("000001.blob")
+		dir, err2 := fs.OpenDir(".")
+		if err := errors.Join(err1, err2); err != nil {
+			t.Fatal(err)
+		}
+		_, err1 = output.Write([]byte("before"))
+		flushed := make(chan error)
+		go func() { flushed <- dir.Sync() }()
+		synctest.Wait()
+		_, err2 = output.Write([]byte("meanwhile"))
+		if err := errors.Join(err1, err2, output.Close(), <-flushed, dir.Close()); err != nil || pauses != 1 {
+			t.Errorf("the rewrite paused %d times, want once; error: %v", pauses, err)
 		}
 	})
 }

@@ -2,5 +2,5 @@
 
 package storefs
 
-// shrinkUnshared does nothing, because only Linux can tell that no reader has the file open.
+// shrinkUnshared does nothing, because only Linux can detect that no reader has the file open.
 func shrinkUnshared(uintptr, int64) {}

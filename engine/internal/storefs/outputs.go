@@ -137,7 +137,9 @@ func (f *dirFile) Sync() error {
 			return errBlobUnfinished
 		}
 		if ends := f.fs.rewritten.Load(); ends != nil {
+			f.fs.rewriteWaiters.Add(1)
 			<-*ends
+			f.fs.rewriteWaiters.Add(-1)
 		}
 	}
 	return f.fs.check(f.File.Sync())

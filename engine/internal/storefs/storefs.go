@@ -48,7 +48,7 @@ type Options struct {
 	// Lagging is passed to timeslice.New for flushes and compactions.
 	Lagging *atomic.Bool
 	// RewritePacer, if not nil, is called at the start of each phase of a blob file rewrite. Unless it
-	// returns nil, its result is called for each block.
+	// returns nil, its result is called before each block is read or written.
 	RewritePacer func() (pace func())
 	// TablePacer is like RewritePacer, for each new table.
 	TablePacer func() (pace func())
@@ -87,6 +87,8 @@ type FS struct {
 	blobsFailed atomic.Uint64
 	badRewrite  atomic.Bool
 	rewritten   atomic.Pointer[chan struct{}]
+	// rewriteWaiters counts the jobs that wait for rewritten.
+	rewriteWaiters atomic.Int32
 }
 
 // New wraps a file system.
@@ -299,7 +301,7 @@ type guardedFile struct {
 }
 
 func (f *guardedFile) Write(p []byte) (int, error) {
-	if f.timeSlice.Step(); f.pace != nil {
+	if f.timeSlice.Step(); f.pace != nil && !f.fs.urgent() {
 		f.pace()
 	}
 	if err := f.fs.checkFailed(); err != nil {

@@ -90,7 +90,7 @@ func (s *step) setFlag(name string) bool {
 	case "importing":
 		s.importing = true
 	case "deletable":
-		s.deletable, s.Background = true, true // a bulk deletion is less urgent than other requests
+		s.deletable = true
 	case "payloads":
 		s.payloads = true
 	case "largeonly":

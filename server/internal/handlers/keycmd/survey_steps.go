@@ -116,6 +116,7 @@ func surveyScan(c *command.Ctx) {
 		return
 	}
 	s.Need = s.scanNeed()
+	s.Background = s.deletable // a bulk deletion is less urgent than other requests
 	found := keyList{out: resp.Writer{Meter: c.Txn}}
 	var payload []byte
 	var failure error
