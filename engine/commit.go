@@ -101,7 +101,10 @@ func (t *Txn) dropBuffers() {
 	if cap(t.payload) > 4<<20 {
 		t.payload = nil
 	}
-	t.payload, t.count, t.bulkPart = t.payload[:0], 0, bulkPart{}
+	if clear(t.record); cap(t.record) > 16 {
+		t.record = nil
+	}
+	t.payload, t.record, t.count, t.bulkPart = t.payload[:0], t.record[:0], 0, bulkPart{}
 	if t.direct != nil {
 		_ = t.direct.Close()
 		t.direct = nil
@@ -133,15 +136,14 @@ func (t *Txn) apply(kind wal.Kind, slots []uint16) (Offset, error) {
 // sequence does the part of a commit that needs the commit mutex.
 func (t *Txn) sequence(kind wal.Kind, slots []uint16) (Offset, error) {
 	s, q := t.s, &t.s.queue
-	var count [binary.MaxVarintLen64]byte
-	n := binary.PutUvarint(count[:], t.count)
+	t.record[0] = binary.AppendUvarint(t.countBuf[:0], t.count)
 	q.commitMu.Lock()
 	lockedAt := time.Since(processStart)
 	defer q.unlockCommit(lockedAt)
 	if kind == wal.KindDeltas {
 		s.deltas.noteAppend(t.deltas.omitted)
 	}
-	end, err := s.log.Append(kind, slots, count[:n], t.payload)
+	end, err := s.log.Append(kind, slots, t.record...)
 	if err != nil {
 		return 0, logError(err)
 	}
@@ -156,6 +158,7 @@ func (t *Txn) sequence(kind wal.Kind, slots []uint16) (Offset, error) {
 		s.failure.Set(err)
 		return 0, err
 	}
+	clear(t.record) // publish frees the packed writes
 	s.commits.Add(1)
 	q.push(t, end)
 	return end, nil
@@ -169,29 +172,39 @@ func logError(err error) error {
 	return fmt.Errorf("%w: %w", ErrReadOnly, err)
 }
 
-// encode appends to the payload the ops that have not been superseded, and the counters of the
+// encode builds the record from the writes that have not been superseded, and the counters of the
 // slots that they change.
-func (t *Txn) encode(slots []uint16) error {
+func (t *Txn) encode(slots []uint16) (err error) {
 	const counterBytes = 32
 	if size := len(t.payload) + t.set.Size() + counterBytes*len(slots); size > cap(t.payload) {
 		t.payload = append(arena.Buffer(size+min(size/4, arena.MaxChunk/16)), t.payload...)
 	}
+	logsWhole := func(o *writeset.Op) bool {
+		if len(o.Val) >= delta.MinValue && t.logDelta(o) {
+			return false
+		}
+		if !o.InTrees && !o.Meta && err == nil {
+			err = writeset.EncodeOp(t.directBatch(), o)
+		}
+		t.count++
+		return true
+	}
 	ops := t.set.Effective()
 	for i := range ops {
-		o := &ops[i]
-		if o.Superseded || len(o.Val) >= delta.MinValue && t.logDelta(o) {
-			continue
-		}
-		t.log(o.Kind, o.Key, o.Val)
-		if !o.InTrees && !o.Meta {
-			if err := writeset.EncodeOp(t.directBatch(), o); err != nil {
-				return storeerr.Wrap(err)
-			}
+		if o := &ops[i]; !o.Superseded && logsWhole(o) {
+			t.payload = writeset.AppendOp(t.payload, o.Kind, o.Key, o.Val)
 		}
 	}
-	if t.set.Flushed() {
-		return nil // encodeFlushAll has written all counters
+	packed := t.set.EncodePacked(logsWhole)
+	writes := len(t.payload)
+	if !t.set.Flushed() { // otherwise encodeFlushAll has written all counters
+		t.encodeChangedCounters(slots)
 	}
+	t.record = append(append(append(t.record[:0], nil, t.payload[:writes]), packed...), t.payload[writes:])
+	return storeerr.Wrap(err)
+}
+
+func (t *Txn) encodeChangedCounters(slots []uint16) {
 	var stored keys.Counters
 	stored.DBs = t.dbBuf[:0]
 	for _, slot := range slots {
@@ -203,7 +216,6 @@ func (t *Txn) encode(slots []uint16) error {
 		t.encodeCounters(ts.Slot, &stored)
 	}
 	t.dbBuf = stored.DBs
-	return nil
 }
 
 // directBatch returns the batch for operations that bypass the caches: dead ids and range
@@ -275,7 +287,21 @@ func (t *Txn) publish(end Offset, slots []uint16) {
 	}
 	w := s.records.NewSharedWriter(slots)
 	defer w.End()
-	ops := t.set.Effective()
+	t.set.Consume(func(ops []writeset.Op) {
+		t.publishOps(&w, ops)
+		t.recordNames(ops)
+	})
+	if p := &t.bulkPart; p.tree != nil {
+		w.Join(p.ValueID, t.allocated(p.ValueID), p.tree)
+	} else if p.ID != 0 {
+		w.Bypass(p.ValueID)
+	}
+	t.publishSlots(&w, end)
+}
+
+// publishOps applies writes to the record cache and the trees.
+func (t *Txn) publishOps(w *recordcache.Writer, ops []writeset.Op) {
+	s := t.s
 	t.prefetcher.Begin(s.records.Trees(), ops)
 	for i := range ops {
 		if i%PrefetchKeys == 0 && len(ops) > cachedOps {
@@ -289,7 +315,7 @@ func (t *Txn) publish(end Offset, slots []uint16) {
 		case o.Meta:
 			w.Put(o.Slot, o.Hash, o.Key, nil)
 		case o.Kind == writeset.OpDeleteRange:
-			s.deleteSubRange(&w, o.Key, o.Val)
+			s.deleteSubRange(w, o.Key, o.Val)
 		case o.InTrees:
 			t.prefetcher.Step()
 			v := subtree.OwnerOf(o)
@@ -299,13 +325,6 @@ func (t *Txn) publish(end Offset, slots []uint16) {
 		}
 	}
 	t.prefetcher.End()
-	if p := &t.bulkPart; p.tree != nil {
-		w.Join(p.ValueID, t.allocated(p.ValueID), p.tree)
-	} else if p.ID != 0 {
-		w.Bypass(p.ValueID)
-	}
-	t.publishSlots(&w, end)
-	t.recordNames(ops)
 }
 
 // cachedOps is the size of a commit up to which its records are still in the CPU's cache and TLB

@@ -168,12 +168,17 @@ func (s *Store) committedValue(buf *[]byte, hash uint64, key []byte) (value []by
 	return *buf, known
 }
 
-// clearStale removes the markers of the stale keys that the payload overwrites. It has no deltas.
+// clearStale removes the markers of the stale keys that the record overwrites. It has no deltas.
 func (t *Txn) clearStale() error {
 	if !t.deltas.inStaleSlot {
 		return nil
 	}
-	return t.s.stale.Track(t.directBatch(), t.payload)
+	for _, ops := range t.record[1:] {
+		if err := t.s.stale.Track(t.directBatch(), ops); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // Delta is the value of a log operation of the kind DeltaKind, which occurs only in records of the

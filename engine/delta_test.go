@@ -52,6 +52,20 @@ func reopen(t *testing.T, s *Store, closeStore func(*Store) error) *Store {
 	return openTest(t, s.dir.Path, o)
 }
 
+// recoverAndCompare reopens s from its log, and checks that a replica of it has the same data.
+func recoverAndCompare(t *testing.T, s, replica *Store) *Store {
+	t.Helper()
+	rng := rand.New(rand.NewPCG(1, 1))
+	compare := func() bool {
+		catchUp(t, rng, s, replica)
+		return sameStores(t, s, replica)
+	}
+	poll.Until(t, "the replica has caught up", compare)
+	s = reopen(t, s, (*Store).CloseUnflushed)
+	poll.Until(t, "the replica has caught up again", compare)
+	return s
+}
+
 func TestDeltasNeedPermission(t *testing.T) {
 	t.Parallel()
 	full := &faults{err: syscall.ENOSPC, hits: writesTo(datadir.VersionFile)}

@@ -47,8 +47,8 @@
 // node are applied by replica*.go, and slots are transferred by slot*.go. format.go raises the data
 // format when a key needs it. metadata.go stores the function libraries and the search catalog, and
 // indexer.go and observer.go serve search. offline.go and build.go work on a store that is not
-// open. meter.go, fold.go and removal.go bound the memory of a transaction. purge*.go erase deleted
-// data from the files.
+// open. meter.go, fold.go, pack.go, spill.go and removal.go bound the memory of a transaction.
+// purge*.go erase deleted data from the files.
 //
 // The background workers are:
 //

@@ -372,7 +372,7 @@ func (t *Txn) expireEntry(p keys.Parsed) (n int, err error) {
 		return t.expireFields(k, r)
 	default:
 		key := keys.AppendExpiry(t.arena.Alloc(16 + len(p.Name))[:0], p.Slot, p.ExpireAt, p.Expiry, p.DB, p.Name)
-		if t.set.Find(writeset.Hash(key), key) >= 0 {
+		if t.set.Has(writeset.Hash(key), key) {
 			break // already deleted together with the key's other entry
 		}
 		t.s.o.Logger.Warn("store: dropping an orphaned expiry index entry", "slot", p.Slot)

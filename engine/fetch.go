@@ -431,7 +431,7 @@ func (t *Txn) FetchSubSkipping(f *Fetcher, g *FetchGroup, slot uint16, id uint64
 // leaves the stored key in keyBuf.
 func (t *Txn) subInMemory(slot uint16, id uint64, sub []byte) bool {
 	t.keyBuf = keys.AppendSub(t.keyBuf[:0], slot, id, sub)
-	if t.hidden(slot) || t.set.Len() > 0 && t.set.Find(writeset.Hash(t.keyBuf), t.keyBuf) >= 0 {
+	if t.hidden(slot) || t.set.Len() > 0 && t.set.Has(writeset.Hash(t.keyBuf), t.keyBuf) {
 		return true
 	}
 	_, known := t.layersOf(subtree.ValueID{Slot: slot, ID: id}).Get(btree.Hint{}, sub)

@@ -49,6 +49,7 @@ func (t *Txn) Fold(mark int) {
 		t.accessed = t.accessed[:0]
 	}
 	if t.writes > 0 {
+		t.packFor(0)
 		t.spill()
 		t.refundWrites()
 	}
@@ -66,7 +67,10 @@ func (t *Txn) worthFolding(freed, share int) bool {
 }
 
 // footprint returns the memory of the transaction's reads and writes.
-func (t *Txn) footprint() int { return t.arena.Used() + t.set.Len()*opBytes }
+func (t *Txn) footprint() int {
+	packedOps, packedBytes := t.set.Packed()
+	return t.arena.Used() + t.set.Len()*opBytes + packedBytes + packedOps*packedOpBytes
+}
 
 func (t *Txn) supersededMemory() int {
 	ops, bytes := t.set.Superseded()
@@ -90,9 +94,8 @@ func (t *Txn) foldable() int {
 // deadIDs returns the ids that have died since foldStart.
 func (t *Txn) deadIDs() map[subtree.ValueID]bool {
 	dead := map[subtree.ValueID]bool{}
-	ops := t.set.Ops()[t.foldStart():]
-	for i := range ops {
-		if o := &ops[i]; o.Kind == writeset.OpSet && !o.Superseded && o.IsPoint(keys.KindGarbage) {
+	for _, o := range t.set.All(t.foldStart()) {
+		if o.Kind == writeset.OpSet && !o.Superseded && o.IsPoint(keys.KindGarbage) {
 			if p, ok := keys.Parse(o.Key); ok {
 				dead[subtree.ValueID{Slot: p.Slot, ID: p.ID}] = true
 			}
@@ -112,10 +115,20 @@ func changesSubs(o *writeset.Op) bool {
 
 // foldWrites frees the results of reads, the superseded writes and the writes under dead ids.
 func (t *Txn) foldWrites(dead map[subtree.ValueID]bool) {
+	t.rewriteSet(dead, t.set.PackedSince(t.foldStart()))
+}
+
+// rewriteSet implements foldWrites, and packs the remaining writes if pack is set.
+func (t *Txn) rewriteSet(dead map[subtree.ValueID]bool, pack bool) {
 	from := t.foldStart()
-	t.set.Compact(from, func(o *writeset.Op) bool { return changesSubs(o) && dead[subtree.OwnerOf(o)] })
+	obsolete := func(o *writeset.Op) bool { return len(dead) > 0 && changesSubs(o) && dead[subtree.OwnerOf(o)] }
+	if pack {
+		t.set.Pack(from, obsolete, t.isPending)
+	} else {
+		t.set.Compact(from, obsolete)
+	}
 	t.fold.from, t.fold.retained = from, t.supersededMemory()
-	t.nextRebuild, t.nextSpill = 0, 0
+	t.nextRebuild, t.nextSpill, t.nextPack = 0, 0, 0
 	ops := t.set.Ops()
 	t.memo.written = nil
 	t.arena.Release(t.arena.Used())

@@ -105,9 +105,8 @@ func (t *Txn) permitType(typ keys.Type) error {
 // were rolled back or replaced do not count.
 func (t *Txn) raiseForWrites() error {
 	format := 1
-	ops := t.set.Effective()
-	for i := range ops {
-		if o := &ops[i]; o.Meta && o.Kind == writeset.OpSet && !o.Superseded {
+	for _, o := range t.set.All(t.set.Start()) {
+		if o.Meta && o.Kind == writeset.OpSet && !o.Superseded {
 			var h keys.Header
 			_, _ = h.Decode(o.Val) // only the type matters, which is decoded first
 			format = max(format, h.Type.Format())

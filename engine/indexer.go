@@ -252,9 +252,8 @@ func (t *Txn) dueKeys(slot uint16, db uint8, now int64, fn func(name []byte, fie
 // whether it has removed all keys before that. The name is valid until the transaction ends.
 // For the server.
 func (t *Txn) ChangedKeys(fn func(Key)) (flushed bool) {
-	ops := t.set.Effective()
-	for i := range ops {
-		if o := &ops[i]; o.Meta && !o.Superseded {
+	for _, o := range t.set.All(t.set.Start()) {
+		if o.Meta && !o.Superseded {
 			p, _ := keys.Parse(o.Key)
 			fn(Key{Slot: p.Slot, DB: p.DB, Name: p.Name})
 		}

@@ -85,7 +85,7 @@ func (t *Txn) isStale() bool {
 	if m.decoded {
 		id = m.rec.ID
 	}
-	return t.s.stale.Any() && !t.set.Flushed() && t.set.Find(m.hash, m.key) < 0 && t.s.stale.Affects(m.key, id)
+	return t.s.stale.Any() && !t.set.Flushed() && !t.set.Has(m.hash, m.key) && t.s.stale.Affects(m.key, id)
 }
 
 // seekStored loads k into the memo.
@@ -117,8 +117,8 @@ func (t *Txn) peek(k Key) bool {
 	}
 	t.keyBuf = keys.AppendMeta(t.keyBuf[:0], k.Slot, k.DB, k.Name)
 	hash := writeset.Hash(t.keyBuf)
-	if i := t.set.Find(hash, t.keyBuf); i >= 0 {
-		t.remember(hash, t.set.Ops()[i].Val)
+	if stored, _, written := t.set.Get(hash, t.keyBuf); written {
+		t.remember(hash, stored)
 		return true
 	}
 	if stored := t.s.stale.Placeholder(t.keyBuf); stored != nil {
@@ -141,14 +141,8 @@ func (t *Txn) lookup(slot uint16, hash uint64, key []byte) (rec []byte, known bo
 	if err := t.lockForRead(slot); err != nil {
 		return nil, false, err
 	}
-	if i := t.set.Find(hash, key); i >= 0 {
-		if o := &t.set.Ops()[i]; o.Kind == writeset.OpSet && i >= t.set.Start() {
-			return o.Val, true, nil
-		}
-		return nil, true, nil
-	}
-	if t.set.Flushed() {
-		return nil, true, nil
+	if rec, _, written := t.set.Get(hash, key); written || t.set.Flushed() {
+		return rec, true, nil
 	}
 	if t.readsImport(slot) {
 		rec, err = t.s.db.GetCopy(key)

@@ -112,8 +112,8 @@ func (t *Txn) SetCatalog(db uint8, name string, value []byte) error {
 
 // catalogValue returns the value that the transaction sees, or nil.
 func (t *Txn) catalogValue(key []byte) ([]byte, error) {
-	if i := t.set.Find(writeset.Hash(key), key); i >= 0 {
-		return t.set.Ops()[i].Val, nil
+	if value, _, written := t.set.Get(writeset.Hash(key), key); written {
+		return value, nil
 	}
 	return t.s.db.GetCopy(key)
 }

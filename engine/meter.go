@@ -43,9 +43,11 @@ type metering struct {
 	// nextRebuild and nextSpill are the values of writeMemory at which the write set may be searched
 	// again. The latter applies from the savepoint spillSavepoint onwards.
 	nextRebuild, nextSpill, spillSavepoint int
-	lackedDiskSpace                        bool   // see LackedDiskSpace
-	recopied                               uint64 // bytes; see admitCopy
-	spreadGrowth                           int64  // bytes that spreadRecords has added to the store
+	// nextPack and packStart are the same for packing, with a value of foldStart.
+	nextPack, packStart int
+	lackedDiskSpace     bool   // see LackedDiskSpace
+	recopied            uint64 // bytes; see admitCopy
+	spreadGrowth        int64  // bytes that spreadRecords has added to the store
 }
 
 // StartMeter starts charging m for the memory of subsequent writes and for the bytes passed to
@@ -128,6 +130,7 @@ func (t *Txn) writeMemory() int {
 	ops, bytes := t.set.Len(), t.set.Bytes()
 	_, superseded := t.set.Superseded()
 	n := min(t.arena.Used(), bytes+ops*arena.MaxChunk) + commitCopies*(bytes-superseded) + 2*ops*opBytes
+	n += packedMemory(t.set.Packed())
 	if t.events != nil { // they outlive the writes that a fold removes
 		n += 2 * t.events.Size()
 	}
@@ -147,13 +150,14 @@ func (t *Txn) refundWrites() {
 	}
 }
 
-// chargeWrite charges for the pending writes and for another one of n bytes. It may fold the write
-// set.
+// chargeWrite charges for the pending writes and for another one of n bytes. It may fold or pack the
+// write set.
 func (t *Txn) chargeWrite(n int) error {
 	if t.meter == nil || t.uncharged(n) <= 0 {
 		return nil
 	}
 	t.foldInCommand(foldShare)
+	t.packFor((1 + commitCopies) * n)
 	more := t.uncharged(n) + unmeteredWrites
 	if more > 0 && !t.meter.TryCharge(more) {
 		t.foldInCommand(urgentFoldShare)

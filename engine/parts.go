@@ -59,6 +59,11 @@ func (t *Txn) beginValue(slot uint16, id uint64) {
 	t.pending = pendingValue{Slot: slot, ID: id, from: t.set.Len()}
 }
 
+// isPending reports whether commitPart may take an op from the write set.
+func (t *Txn) isPending(o *writeset.Op) bool {
+	return t.pending.ID != 0 && t.writesInParts() && o.IsPoint(keys.KindSub) && subtree.OwnerOf(o) == t.pending.ValueID
+}
+
 // noteSubWrite accounts for a write of n bytes under an id, and commits the current part if it is
 // full.
 func (t *Txn) noteSubWrite(slot uint16, id uint64, n int) error {

@@ -212,7 +212,7 @@ func TestReclaimEmptyValue(t *testing.T) {
 	inTxn(t, s, k.Slot, func(tx *Txn) error {
 		_, err := tx.Delete(k)
 		marker := keys.AppendGarbage(nil, k.Slot, h.ID)
-		if i := tx.set.Find(writeset.Hash(marker), marker); i < 0 || !bytes.Equal(tx.set.Ops()[i].Val, []byte{0}) {
+		if count, _, _ := tx.set.Get(writeset.Hash(marker), marker); !bytes.Equal(count, []byte{0}) {
 			t.Error("the transaction has no garbage marker with a count of 0")
 		}
 		return err

@@ -31,9 +31,9 @@ const (
 // Deletes describes planned calls of DeleteSub: their number, and the total length of the sub-keys.
 type Deletes struct{ Count, Bytes int }
 
-// memory returns the amount by which the deletions increase writeMemory.
+// memory returns the amount by which the deletions increase writeMemory, once they are packed.
 func (d Deletes) memory() int {
-	return (1+commitCopies)*(d.Bytes+d.Count*subtree.SubPrefixLen) + 2*d.Count*opBytes
+	return packedMemory(d.Count, d.Bytes+d.Count*(subtree.SubPrefixLen+opFrameBytes))
 }
 
 // usage is m.Usage, with a limit that also keeps the deletions within MaxTxnBytes.
@@ -49,7 +49,11 @@ func (t *Txn) DeletesFit(d Deletes) bool {
 		return true
 	}
 	m, ok := t.meter.(LimitedMeter)
-	return !ok || t.fits(m, d.memory())
+	if !ok {
+		return true
+	}
+	t.packFor(d.memory())
+	return t.fits(m, d.memory())
 }
 
 // fits reports whether further writes that use this much memory leave the spare share of m's limit.
@@ -111,6 +115,10 @@ func (t *Txn) writesUnder(v subtree.ValueID) (d Deletes) {
 			d.Count++
 			d.Bytes += len(o.Key) - len(prefix)
 		}
+	}
+	for o := range t.set.LivePacked(v.Bounds(nil, nil)) {
+		d.Count++
+		d.Bytes += len(o.Key) - len(prefix)
 	}
 	return d
 }

@@ -27,9 +27,9 @@ func TestShouldRebuild(t *testing.T) {
 		noParts, rebuilt, want bool
 	}{
 		{name: "fits", deletes: 100_000, size: 1 << 30},
-		{name: "too many", deletes: 1_000_000, size: 1 << 40, want: true},
-		{name: "no parts", deletes: 1_000_000, size: 1 << 30, noParts: true},
-		{name: "no disk space", deletes: 1_000_000, size: math.MaxUint64},
+		{name: "too many", deletes: 2_000_000, size: 1 << 40, want: true},
+		{name: "no parts", deletes: 2_000_000, size: 1 << 30, noParts: true},
+		{name: "no disk space", deletes: 2_000_000, size: math.MaxUint64},
 		{name: "small value", used: limit, deletes: 1000, size: 1 << 20, want: true},
 		{name: "small value again", used: limit, deletes: 1000, size: 1 << 20, rebuilt: true},
 		{name: "large value", used: limit, deletes: 1000, size: 1 << 30},
@@ -70,7 +70,7 @@ func TestFruitlessSearchesAreNotRepeated(t *testing.T) {
 	rebuilds, spills := map[int]bool{}, map[int]bool{} // each search sets a new threshold
 	for id := range uint64(4000) {
 		noError(t, tx.DeleteSub(0, id+1, nil))
-		tx.ShouldRebuild(0, id+1, 1<<30, Deletes{Count: 100})
+		tx.ShouldRebuild(0, id+1, 1<<30, Deletes{Count: 1000})
 		tx.Fold(0)
 		rebuilds[tx.nextRebuild], spills[tx.nextSpill] = true, true
 	}

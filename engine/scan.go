@@ -244,6 +244,9 @@ func (w *metaIter) loadView(from []byte) bool {
 		for _, i := range w.t.set.WritesIn(w.p.Slot, keys.AppendKind(nil, w.p.Slot, keys.KindMeta), from, end) {
 			writes = append(writes, &w.t.set.Ops()[i])
 		}
+		if writes, w.err = w.t.appendUnpacked(writes, from, end); w.err != nil {
+			return false
+		}
 	}
 	w.overlay = writes
 	w.it.Overlay(writes, w.view.Complete)

@@ -80,9 +80,9 @@ func (w *metaIter) list(prefix string, r cursorRange) (page names.Page, ok bool)
 		return page, true
 	}
 	w.t.dependOn(s.log.End())
-	listed, ops := len(page.Entries), w.t.set.Effective()
-	for i := range ops {
-		if o := &ops[i]; o.Meta && o.Kind == writeset.OpSet {
+	listed := len(page.Entries)
+	for _, o := range w.t.set.All(w.t.set.Start()) {
+		if o.Meta && o.Kind == writeset.OpSet {
 			p, _ := keys.Parse(o.Key)
 			if at := keys.Cursor(p.Slot, p.Hash); p.DB == w.db && r.from <= at && at < page.End && hasPrefix(p.Name, prefix) {
 				page.Entries = append(page.Entries, names.NewEntry(p.Name))

@@ -22,7 +22,7 @@ import (
 
 const (
 	// minSpillMemory is the least memory that is worth a new id, whose own writes stay in memory.
-	minSpillMemory = 8 << 10
+	minSpillMemory = 4 << 10
 	// maxSpillSteps limits the number of small values in a spill, each of which needs a pass over
 	// the write set.
 	maxSpillSteps = 1 << 27
@@ -32,7 +32,7 @@ const (
 
 // maxSpillRatio limits the size of a copy, relative to the memory that it frees. Deletions have the
 // higher limits of a rebuild.
-const maxSpillRatio = 16
+const maxSpillRatio = 32
 
 // maxRecopyRatio limits the total size of a transaction's repeated copies, relative to its memory
 // limit. Its locks keep the earlier copies from being reclaimed.
@@ -99,8 +99,8 @@ func (t *Txn) spillValues(values []*spillValue, growth int64, limit int) {
 func (t *Txn) spreadRecords() {
 	var large []Key
 	size := uint64(0)
-	for _, o := range t.set.Ops()[t.foldStart():] {
-		if o.Meta && !o.Superseded && (1+commitCopies)*len(o.Val) >= minSpillMemory {
+	for _, o := range t.set.All(t.foldStart()) {
+		if o.Meta && !o.Superseded && packedMemory(0, len(o.Val)) >= minSpillMemory {
 			p, _ := keys.Parse(o.Key)
 			large, size = append(large, Key{Slot: p.Slot, DB: p.DB, Name: p.Name}), size+uint64(len(o.Val))
 		}
@@ -143,7 +143,7 @@ func (t *Txn) admitCopy(v *spillValue, limit int) bool {
 // changedValues returns the live values whose writes use at least minMemory, and the number of
 // bytes that the transaction's commands add to the store.
 func (t *Txn) changedValues(minMemory int) (values []*spillValue, growth int64) {
-	ops, from := t.set.Ops(), t.foldStart()
+	from := t.foldStart()
 	byID := map[subtree.ValueID]*spillValue{}
 	of := func(id subtree.ValueID) *spillValue {
 		if byID[id] == nil {
@@ -151,8 +151,7 @@ func (t *Txn) changedValues(minMemory int) (values []*spillValue, growth int64) 
 		}
 		return byID[id]
 	}
-	for i := range ops {
-		o := &ops[i]
+	for i, o := range t.set.All(0) {
 		p, _ := keys.Parse(o.Key)
 		id := subtree.ValueID{Slot: p.Slot, ID: p.ID}
 		switch growth += o.Delta.Bytes; {
@@ -214,26 +213,39 @@ func (t *Txn) relocate(v *spillValue) error {
 // commitWritesUnder commits copies of the writes under an id, in parts of about partBytes. It keeps
 // their order, because a range deletion must precede the later writes to its range.
 func (t *Txn) commitWritesUnder(v subtree.ValueID, partBytes int) error {
-	for ops := t.set.Ops(); len(ops) > 0; {
-		p, err := t.beginPart()
-		if err != nil {
-			return err
-		}
-		for ; len(ops) > 0 && p.set.Bytes()+p.set.Len()*opBytes < partBytes; ops = ops[1:] {
-			switch o := &ops[0]; {
-			case o.Superseded || !changesSubs(o) || subtree.OwnerOf(o) != v:
-			case o.Kind == writeset.OpDeleteRange:
-				p.set.AddUnindexed(writeset.Op{Kind: o.Kind, Slot: o.Slot, Key: o.Key, Val: o.Val})
-			default:
-				p.write(o.Kind, o.Slot, o.Key, o.Val)
+	var p *Txn // nil between parts
+	add := func(o *writeset.Op) (err error) {
+		if p == nil {
+			if p, err = t.beginPart(); err != nil {
+				return err
 			}
 		}
-		if p.set.Len() == 0 {
-			break
+		if o.Kind == writeset.OpDeleteRange {
+			p.set.AddUnindexed(writeset.Op{Kind: o.Kind, Slot: o.Slot, Key: o.Key, Val: o.Val})
+		} else {
+			p.write(o.Kind, o.Slot, o.Key, o.Val)
 		}
-		if err := t.endPart(v); err != nil {
+		if p.set.Bytes()+p.set.Len()*opBytes < partBytes {
+			return nil
+		}
+		p = nil
+		return t.endPart(v)
+	}
+	ops := t.set.Ops()
+	for i := range ops {
+		if o := &ops[i]; !o.Superseded && changesSubs(o) && subtree.OwnerOf(o) == v {
+			if err := add(o); err != nil {
+				return err
+			}
+		}
+	}
+	for o := range t.set.LivePacked(v.Bounds(nil, nil)) {
+		if err := add(o); err != nil {
 			return err
 		}
 	}
-	return nil
+	if p == nil {
+		return nil
+	}
+	return t.endPart(v)
 }

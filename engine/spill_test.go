@@ -71,7 +71,7 @@ func (m *spillModel) check(s *Store, want map[string]string) {
 
 func TestSpillIsAtomic(t *testing.T) {
 	t.Parallel()
-	const limit, commands = 2 << 20, 5000
+	const limit, commands = 768 << 10, 5000
 	for _, ending := range []string{"commit", "ranges", "savepoint", "discard", "crash"} {
 		t.Run(ending, func(t *testing.T) {
 			fs := vfs.NewCrashableMem()
@@ -180,7 +180,7 @@ func TestSpreadingIsAtomic(t *testing.T) {
 }
 
 // beginSpilling returns a metered transaction, and a function that rewrites a stored value with
-// four fifths of its memory and reports whether the next Fold spills.
+// seven eighths of its memory and reports whether the next Fold spills.
 func beginSpilling(t *testing.T, size uint64) (tx *Txn, m *limitedMeter, rewrite func(mark int) bool) {
 	const limit = 2 << 20
 	s, k := openTest(t, "d", testOptions(vfs.NewMem())), key("k")
@@ -197,7 +197,7 @@ func beginSpilling(t *testing.T, size uint64) (tx *Txn, m *limitedMeter, rewrite
 	return tx, m, func(mark int) bool {
 		rec, _, err := tx.Get(k)
 		noError(t, err)
-		for i := 0; tx.writeMemory() < limit*4/5; i++ {
+		for i := 0; tx.writeMemory() < limit*7/8; i++ {
 			noError(t, tx.PutSub(k.Slot, rec.ID, fmt.Append(nil, i), make([]byte, 2000)))
 		}
 		noError(t, tx.Put(k, rec.Header, nil))

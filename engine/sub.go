@@ -41,9 +41,8 @@ func (t *Txn) GetSubSkipping(slot uint16, id uint64, sub []byte, skip keys.Skip)
 	hash := uint64(0)
 	if t.set.Len() > 0 {
 		hash = writeset.Hash(t.keyBuf)
-		if i := t.set.Find(hash, t.keyBuf); i >= 0 {
-			o := &t.set.Ops()[i]
-			return o.Val, skipped, o.Kind == writeset.OpSet && i >= t.set.Start(), nil
+		if v, exists, written := t.set.Get(hash, t.keyBuf); written {
+			return v, skipped, exists, nil
 		}
 	}
 	if t.hidden(slot) {
@@ -110,7 +109,7 @@ func (t *Txn) PutSubParts(slot uint16, id uint64, sub []byte, parts ...[]byte) e
 	switch n := len(sub) + size; {
 	case n > MaxElement:
 		return ErrElement
-	case t.arena.Used()+n > MaxTxnBytes:
+	case t.heldBytes()+n > MaxTxnBytes:
 		return ErrTooLarge
 	}
 	if err := t.chargeWrite(len(sub) + size); err != nil {
@@ -155,6 +154,15 @@ func (t *Txn) DeleteSubRange(slot uint16, id uint64, r SubRange) error {
 		if o := &t.set.Ops()[i]; o.Kind == writeset.OpSet {
 			t.write(writeset.OpDelete, slot, o.Key, nil)
 		}
+	}
+	for o := range t.set.LivePacked(lower, upper) {
+		if o.Kind != writeset.OpSet {
+			continue
+		}
+		if err := t.chargeWrite(len(o.Key)); err != nil {
+			return err
+		}
+		t.write(writeset.OpDelete, slot, t.arena.Copy(o.Key), nil)
 	}
 	t.touched.At(slot)
 	t.set.AddUnindexed(writeset.Op{Kind: writeset.OpDeleteRange, Slot: slot, Key: lower, Val: upper})

@@ -100,7 +100,8 @@ func (w *subIter) addOwn(t *Txn) {
 		return
 	}
 	lower, upper := w.Bounds(w.From, w.To)
-	w.AddWrites(t.set.Ops(), t.set.WritesIn(w.Slot, subScope(lower, upper), lower, upper), t.set.RangesIn(lower, upper))
+	list := t.set.WritesIn(w.Slot, subScope(lower, upper), lower, upper)
+	w.AddWrites(t.set.Ops(), list, t.set.PackedIn(lower, upper), t.set.RangesIn(lower, upper))
 	if w != &t.iter {
 		w.CloneWrites()
 	}

@@ -81,8 +81,9 @@ type Txn struct {
 	metering
 
 	// State used by Commit.
-	payload    []byte        // log record: operations in Pebble's batch format
-	count      uint64        // number of operations in payload
+	payload    []byte        // operations in Pebble's batch format
+	record     [][]byte      // log record: the count, and payload with the packed writes inserted
+	count      uint64        // number of operations in record
 	direct     *pebble.Batch // operations applied directly to Pebble, or nil
 	bulkPart   bulkPart      // sub-keys from a Bulk, if the id is not 0
 	queued     queuedCommit
@@ -91,6 +92,7 @@ type Txn struct {
 	slotBuf    []uint16
 	dbBuf      []keys.DBCounters
 	valBuf     []byte
+	countBuf   [binary.MaxVarintLen64]byte
 }
 
 // NewTxn returns an idle transaction.
@@ -113,12 +115,10 @@ func (t *Txn) Mark() int {
 	return t.fold.savepoint
 }
 
-// KeysPutSince calls fn for each write of a key since mark, except deletions, in order. The name is
-// valid only during the call. For the server.
+// KeysPutSince calls fn for each write of a key since mark, except deletions. The calls are in order
+// unless the writes were packed. The name is valid only during the call. For the server.
 func (t *Txn) KeysPutSince(mark int, fn func(Key, keys.Type)) {
-	ops := t.set.Effective()
-	for i := max(mark-t.set.Start(), 0); i < len(ops); i++ {
-		o := &ops[i]
+	for _, o := range t.set.All(max(mark, t.set.Start())) {
 		if !o.Meta || o.Kind != writeset.OpSet {
 			continue
 		}
@@ -135,16 +135,17 @@ func (t *Txn) Rollback(mark int) {
 	recount := false
 	t.pending, t.fold.savepoint = pendingValue{}, mark
 	t.dirty.rollBack(mark)
-	for t.set.Len() > mark {
-		o := t.set.Pop()
-		switch {
-		case o.Kind == writeset.OpFlushAll:
-			recount = true
-		case o.Undo != nil:
-			o.Undo()
-		default:
+	for _, o := range t.set.All(mark) {
+		if o.Kind != writeset.OpFlushAll && o.Undo == nil {
 			t.touched.Add(o.Slot, o.Delta, -1)
 			t.s.derived.Drop(o.Slot)
+		}
+	}
+	for t.set.Len() > mark {
+		if o := t.set.Pop(); o.Kind == writeset.OpFlushAll {
+			recount = true
+		} else if o.Undo != nil {
+			o.Undo()
 		}
 	}
 	if recount {
@@ -160,7 +161,7 @@ func (t *Txn) recount() {
 	for i := range t.touched.Slots() {
 		t.touched.Slots()[i].Deltas = t.touched.Slots()[i].Deltas[:0]
 	}
-	for _, o := range t.set.Effective() {
+	for _, o := range t.set.All(t.set.Start()) {
 		if o.Undo == nil {
 			t.touched.Add(o.Slot, o.Delta, 1)
 		}
@@ -169,11 +170,20 @@ func (t *Txn) recount() {
 
 // Size returns the number of pending writes, and the bytes of memory used by the transaction's
 // reads and writes.
-func (t *Txn) Size() (writes, bytes int) { return t.set.Len(), t.arena.Used() }
+func (t *Txn) Size() (writes, bytes int) {
+	packedOps, _ := t.set.Packed()
+	return t.set.Len() + packedOps, t.heldBytes()
+}
+
+// heldBytes returns the size of the transaction's reads and writes.
+func (t *Txn) heldBytes() int {
+	_, packed := t.set.Packed()
+	return t.arena.Used() + packed
+}
 
 // Reserve preallocates space for this many writes, which is cheaper than growing incrementally.
 func (t *Txn) Reserve(writes int) {
-	if writes > writeset.MaxRetainedOps && t.TryCharge(writes*opBytes) {
+	if writes > writeset.MaxRetainedOps && t.fitsUnpacked(writes) && t.TryCharge(writes*opBytes) {
 		t.set.Reserve(writes)
 	}
 }
@@ -263,7 +273,7 @@ func (t *Txn) Put(k Key, h keys.Header, value []byte) error {
 	if err := t.writeError(k.Slot); err != nil {
 		return err
 	}
-	if t.arena.Used()+len(value) > MaxTxnBytes {
+	if t.heldBytes()+len(value) > MaxTxnBytes {
 		return ErrTooLarge
 	}
 	if err := t.chargeWrite(len(value)); err != nil {

@@ -28,6 +28,7 @@ func inMulti(commands string) string { return "MULTI\n" + commands + "EXEC" }
 // newlines, @ stands for the key, and ~ within a script for a space.
 type writeCase struct {
 	name, fill string
+	limit      string // 4mb by default
 	prepare    string // runs before each request, without the limit
 	probe      string // reads state that the digest does not cover
 	requests   []string
@@ -58,7 +59,7 @@ func (w writeCase) check(t *testing.T) {
 	run("source", w.fill)
 	for _, request := range w.requests {
 		var results []string
-		for _, limit := range []string{"1gb", "4mb"} {
+		for _, limit := range []string{"1gb", cmp.Or(w.limit, "4mb")} {
 			run("{k}", w.prepare)
 			run("{k}", "COPY source @ REPLACE\nCONFIG SET maxmemory-clients "+limit)
 			reply := run("{k}", request)
@@ -241,6 +242,45 @@ func TestSmallChangesOfManyKeysFitInMemory(t *testing.T) {
 	}
 }
 
+// Packed writes need a fraction of the memory of others.
+func TestManyKeysFitInMemory(t *testing.T) {
+	seeds.SkipSequential(t)
+	t.Parallel()
+	const n = 16_000
+	names := numbered(" @%d", n)
+	count := "EVAL return~#redis.call('keys','*') 0"
+	hashes := evalLoop(600, "r('del',k..i-1);for~j=1,10~do~r('hset',k..i-1,j,('x'):rep(160))~end")
+	for _, w := range []writeCase{
+		{name: "strings", prepare: "MSET" + numbered(" @%d v", n), probe: "EXISTS" + names, requests: []string{
+			"DEL" + names,
+			"MSET" + numbered(" @%d w", n/2) + "\nMGET" + numbered(" @%d", n/2),
+			inMulti("UNLINK" + numbered(" @%d", n/2) + "\nSET @7 w\nMGET @6 @7 @9000\nDBSIZE\n" + count + "\n"),
+		}},
+		{name: "hashes", prepare: hashes, probe: "HGETALL @300", requests: []string{
+			inMulti(numbered("HINCRBY @%d visits 1\n", 600) + "HGET @1 visits\n"),
+		}},
+	} {
+		t.Run(w.name, w.check)
+	}
+}
+
+func TestRemovalLogsOnlyWhatItRemoves(t *testing.T) {
+	seeds.SkipSequential(t)
+	t.Parallel()
+	const removed = 15_000
+	srv := start(t, setup{})
+	c := srv.dial()
+	expect(t, c, "ZADD k"+numbered(" %[1]d %020[1]d", 5*removed), fmt.Sprint(":", 5*removed))
+	expect(t, c, "CONFIG SET maxmemory-clients 4mb", "+OK")
+	before := srv.Store().Log().End()
+	expect(t, c, fmt.Sprint("ZREMRANGEBYSCORE k 10 ", removed+9), fmt.Sprint(":", removed))
+	if size := srv.Store().Log().End() - before; size > 50*removed {
+		t.Errorf("logged %d bytes for each member", size/removed)
+	}
+	expect(t, c, "ZCOUNT k 0 20000", ":5001")
+	verifiedDigest(t, srv.Store(), "k")
+}
+
 // A value that was rebuilt under a new id is unchanged if the request fails afterwards.
 func TestRebuildIsRolledBack(t *testing.T) {
 	seeds.SkipSequential(t)
@@ -267,7 +307,7 @@ func TestRemovalsLeaveTheEventLoop(t *testing.T) {
 	t.Parallel()
 	srv := start(t, setup{})
 	c := srv.dial()
-	expect(t, c, "ZADD k"+numbered(" 0 %d", 9000), ":9000")
+	expect(t, c, "ZADD k"+numbered(" 0 %0200d", 9000), ":9000")
 	expect(t, c, "CONFIG SET maxmemory-clients 4mb", "+OK")
 	c = srv.dial()
 	for line := range strings.Lines(inMulti(strings.Repeat("ZREMRANGEBYRANK k 0 399\n", 20))) {
@@ -304,7 +344,7 @@ func TestRemovalReportsLackOfDiskSpace(t *testing.T) {
 	t.Parallel()
 	srv := start(t, setup{store: func(o *engine.Options) { o.FS = fixedSpaceFS{o.FS} }})
 	c := srv.dial()
-	expect(t, c, "ZADD k"+numbered(" 0 %d", 40_000), ":40000")
+	expect(t, c, "ZADD k"+numbered(" 0 %0200d", 40_000), ":40000")
 	expect(t, c, "CONFIG SET maxmemory-clients 4mb", "+OK")
 	srv.Store().SetFreeSpaceReserve(1<<30 + 1)
 	if got := do(t, c, "ZREMRANGEBYRANK k 0 11999"); !strings.Contains(got, "the disk has no space") {
@@ -330,7 +370,7 @@ func TestLastCommandDoesNotSpill(t *testing.T) {
 	}
 	expect(t, c, "SETBIT k 16000000 1", ":0")
 	write := "BITFIELD k"
-	for chunk := range 39 { // about five sixths of the limit
+	for chunk := range 76 { // about five sixths of the limit
 		write += fmt.Sprintf(" INCRBY u8 #%d 1", (chunk+1)<<14-1)
 	}
 	before := id()

@@ -36,7 +36,8 @@ func (s *Set) Pop(n int64, emit func(member []byte)) error {
 		return s.Store()
 	case rest <= n/popRewriteRatio:
 		return s.popAllBut(rest, s.rebuild, emit)
-	case n > 1 && s.shouldRewrite(n, int(s.rec.Bytes/s.rec.Count)):
+	case n > 1 && s.shouldRewrite(n, 2*int(s.rec.Bytes/s.rec.Count)+ElementOverhead/2):
+		// The length also covers the copies of a member in the sampler and in the reply.
 		return s.popAllBut(rest, s.rewrite, emit)
 	}
 	if err := s.popSpread(n, emit); err != nil {

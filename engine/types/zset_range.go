@@ -328,24 +328,35 @@ func (z *ZSet) RemoveSpan(s Span, skip, limit int64) (removed int64, err error) 
 		return 0, err
 	case z.shouldRewrite(n, size):
 		return n, z.rewriteWithoutSpan(s, skip, n)
-	case int64(len(run)) < n:
-		memory := size + int(n)*ElementOverhead
-		if err := z.txn.Charge(memory); err != nil {
-			return 0, err
-		}
-		if run, _, err = z.collect(s, skip, n, memory); err != nil {
-			return 0, err
-		}
-		z.txn.Refund(memory) // the deletions are charged for copies that only the commit makes
 	}
-	return int64(len(run)), z.removeRun(run)
+	for left := n; ; {
+		if err := z.removeRun(run); err != nil {
+			return 0, err
+		}
+		if left -= int64(len(run)); left == 0 || len(run) == 0 {
+			return n - left, nil
+		}
+		if run, err = z.collectPart(s, skip, left); err != nil {
+			return 0, err
+		}
+	}
+}
+
+// collectPart is like collect, but stops after about engine.PartBytes.
+func (z *ZSet) collectPart(s Span, skip, limit int64) (run []Scored, err error) {
+	memory := 0
+	err = z.Walk(s, false, skip, limit, func(e Scored) bool {
+		run, memory = append(run, e.Clone()), memory+len(e.Member)+ElementOverhead
+		return memory < engine.PartBytes
+	})
+	return run, err
 }
 
 // collect returns the total length of the members that Walk visits, and copies of as many of the
-// elements as fit in the given memory.
+// elements as fit in the given memory, but at least one.
 func (z *ZSet) collect(s Span, skip, limit int64, memory int) (run []Scored, size int, err error) {
 	err = z.Walk(s, false, skip, limit, func(e Scored) bool {
-		if size += len(e.Member); size+len(run)*ElementOverhead < memory {
+		if size += len(e.Member); len(run) == 0 || size+len(run)*ElementOverhead < memory {
 			run = append(run, e.Clone())
 		}
 		return true

@@ -20,7 +20,7 @@ type Iter struct {
 	From, To []byte // nil means unbounded
 	Reverse  bool
 
-	sources   [6]subSource
+	sources   [7]subSource
 	n         int // number of sources
 	at        int // source of the current sub-key
 	ranges    []*writeset.Op
@@ -29,10 +29,14 @@ type Iter struct {
 }
 
 // AddWrites adds the transaction's own writes. list indexes the point writes among ops in key
-// order, and ranges holds the range deletions.
-func (w *Iter) AddWrites(ops []writeset.Op, list []int32, ranges []*writeset.Op) {
+// order, packed is a new cursor or nil, and ranges holds the range deletions.
+func (w *Iter) AddWrites(ops []writeset.Op, list []int32, packed *writeset.Cursor, ranges []*writeset.Op) {
 	if len(list) > 0 {
 		w.sources[w.n] = subSource{ops: ops, list: list}
+		w.n++
+	}
+	if packed != nil {
+		w.sources[w.n] = subSource{packed: packed}
 		w.n++
 	}
 	w.ranges = ranges
@@ -54,12 +58,24 @@ type subSource struct {
 	ops          []writeset.Op // the transaction's ops; list indexes them in key order
 	list         []int32
 	pos          int
+	packed       *writeset.Cursor // or nil
 	tree         btree.Cursor
 	store        *lsm.Iter // or nil
 	isTombstones bool      // the entries are tombstones
 	isTree       bool
 	ok           bool
 	key          []byte // current sub-key, if ok
+}
+
+// write returns the current op, or nil if the source is not the transaction's own writes.
+func (s *subSource) write() *writeset.Op {
+	switch {
+	case s.list != nil:
+		return &s.ops[s.list[s.pos]]
+	case s.packed != nil:
+		return s.packed.Op()
+	}
+	return nil
 }
 
 // AddLayers adds the in-memory layers.
@@ -214,13 +230,14 @@ func (w *Iter) align() bool {
 		}
 		w.at = first
 		s := &w.sources[first]
-		if s.list == nil && len(w.ranges) > 0 {
+		own := s.write()
+		if own == nil && len(w.ranges) > 0 {
 			if o := covering(w.ranges, w.storedKey(s.key)); o != nil {
 				w.skipRange(o)
 				continue
 			}
 		}
-		if !s.isTombstones && (s.list == nil || s.ops[s.list[s.pos]].Kind == writeset.OpSet) {
+		if !s.isTombstones && (own == nil || own.Kind == writeset.OpSet) {
 			return true
 		}
 		if w.skipShadowed(first) || !s.isTombstones {
@@ -239,7 +256,7 @@ func (w *Iter) storedKey(sub []byte) []byte { return w.AppendKey(nil, sub) }
 func (w *Iter) skipRange(o *writeset.Op) {
 	for i := range w.sources[:w.n] {
 		s := &w.sources[i]
-		if s.list != nil || !s.ok || covering([]*writeset.Op{o}, w.storedKey(s.key)) == nil {
+		if !s.ok || s.write() != nil || covering([]*writeset.Op{o}, w.storedKey(s.key)) == nil {
 			continue
 		}
 		switch {
@@ -268,10 +285,10 @@ func (w *Iter) mark() uint32 {
 func (w *Iter) Value() ([]byte, error) {
 	s := &w.sources[w.at]
 	switch {
-	case s.list != nil:
-		return s.ops[s.list[s.pos]].Val, nil
 	case s.isTree:
 		return s.tree.Value(), nil
+	case s.write() != nil:
+		return s.write().Val, nil
 	}
 	v, err := s.store.Value()
 	s.found(w, err == nil) // the key may have moved to another buffer
@@ -291,6 +308,8 @@ func (s *subSource) first(w *Iter) {
 	case s.list != nil:
 		s.pos = 0
 		s.found(w, true)
+	case s.packed != nil:
+		s.found(w, s.packed.Next())
 	case s.store != nil:
 		s.found(w, w.skipper.begin(s.store))
 	case len(w.From) > 0:
@@ -305,6 +324,9 @@ func (s *subSource) last(w *Iter) {
 	case s.list != nil:
 		s.pos = len(s.list) - 1
 		s.found(w, true)
+	case s.packed != nil:
+		s.packed.Reverse()
+		s.found(w, s.packed.Next())
 	case s.store != nil:
 		s.found(w, w.skipper.begin(s.store))
 	case w.To != nil:
@@ -328,6 +350,8 @@ func (s *subSource) step(w *Iter, hidden bool) {
 		s.found(w, s.tree.Prev())
 	case s.isTree:
 		s.found(w, s.tree.Next())
+	case s.packed != nil:
+		s.found(w, s.packed.Next())
 	default:
 		s.found(w, w.skipper.step(s.store, hidden))
 	}
@@ -356,8 +380,8 @@ func (s *subSource) found(w *Iter, ok bool) {
 		return
 	}
 	switch {
-	case s.list != nil:
-		s.key = s.ops[s.list[s.pos]].Key[SubPrefixLen:]
+	case s.write() != nil:
+		s.key = s.write().Key[SubPrefixLen:]
 	case s.store != nil:
 		s.key = s.store.Key()[w.PrefixLen():]
 	default:

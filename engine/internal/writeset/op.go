@@ -20,6 +20,7 @@ const (
 	OpDelete
 	OpDeleteRange // deletes [key, val)
 	OpFlushAll    // cancels all earlier ops
+	OpRun         // marks the position of packed writes; always has Superseded set
 )
 
 // Op is one write. An op that is superseded by a later write of the same key stays in the list, so

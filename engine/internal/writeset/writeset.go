@@ -1,7 +1,8 @@
 // Package writeset holds the uncommitted writes of a transaction: an ordered list with savepoints,
-// a hash index for lookups (writeset.go), and ordered indexes for iterations (index.go). It also
-// encodes writes (op.go), and overlays them on a Pebble iterator (merge.go). Nothing in it is safe
-// for concurrent use.
+// a hash index for lookups (writeset.go), and ordered indexes for iterations (index.go). A large
+// transaction packs its writes to save memory (pack.go, run.go). The package also encodes writes
+// (op.go), and overlays them on a Pebble iterator (merge.go). Nothing in it is safe for concurrent
+// use.
 package writeset
 
 import (
@@ -18,6 +19,7 @@ type Set struct {
 	table  []int32
 	used   int     // entries of table that are not free
 	ranges []int32 // indexes of the OpDeleteRange ops
+	runs   []*run  // one for each OpRun, in order
 	bytes  int     // see Bytes
 	flush  int     // 1 + the index of the last OpFlushAll, or 0
 	popped bool
@@ -29,8 +31,8 @@ type Set struct {
 // Len returns the number of ops, including superseded ones.
 func (w *Set) Len() int { return len(w.ops) }
 
-// Ops returns the ops in the order in which they were added. The slice is valid until the set
-// changes.
+// Ops returns the ops in the order in which they were added, without packed writes; see All. The
+// slice is valid until the set changes.
 func (w *Set) Ops() []Op { return w.ops }
 
 // Flushed reports whether the set has an OpFlushAll.
@@ -50,8 +52,40 @@ const (
 	MaxRetainedOps = 16 << 10
 )
 
-// Find returns the index of the last op of key, or -1.
-func (w *Set) Find(hash uint64, key []byte) int {
+// Get returns the last write of key. written is false if there is none, and exists is false if it
+// is a deletion or if a FLUSHALL has cancelled it.
+func (w *Set) Get(hash uint64, key []byte) (value []byte, exists, written bool) {
+	i := w.find(hash, key)
+	if i >= 0 && !w.ops[i].Superseded {
+		if o := &w.ops[i]; o.Kind == OpSet && i >= w.flush {
+			return o.Val, true, true
+		}
+		return nil, false, true
+	}
+	if len(w.runs) == 0 {
+		return nil, false, false
+	}
+	return w.getPacked(key)
+}
+
+func (w *Set) getPacked(key []byte) (value []byte, exists, written bool) {
+	r, i := w.findPacked(0, key)
+	if r == nil || r.at < w.flush {
+		return nil, false, r != nil
+	}
+	var o Op
+	r.decode(&o, i)
+	return o.Val, o.Kind == OpSet, true
+}
+
+// Has reports whether the set has a point write or deletion of key.
+func (w *Set) Has(hash uint64, key []byte) bool {
+	_, _, written := w.Get(hash, key)
+	return written
+}
+
+// find returns the index of the last op of key that is not packed, or -1.
+func (w *Set) find(hash uint64, key []byte) int {
 	if len(w.ops) == 0 || len(w.table) == 0 {
 		return -1
 	}
@@ -81,7 +115,7 @@ func (w *Set) Add(kind Kind, slot uint16, hash uint64, key, val []byte) *Op {
 	}
 	pos, prev := w.probe(hash, key)
 	if prev >= 0 {
-		w.supersede(&w.ops[prev], 1)
+		w.setSuperseded(&w.ops[prev], true)
 	} else {
 		w.used++
 	}
@@ -98,9 +132,14 @@ func (w *Set) Add(kind Kind, slot uint16, hash uint64, key, val []byte) *Op {
 	return o
 }
 
-// supersede marks an op as superseded if sign is 1, and restores it if sign is -1.
-func (w *Set) supersede(o *Op, sign int) {
-	o.Superseded = sign > 0
+func (w *Set) setSuperseded(o *Op, superseded bool) {
+	if o.Superseded == superseded {
+		return
+	}
+	sign := -1
+	if o.Superseded = superseded; superseded {
+		sign = 1
+	}
 	w.supersededOps += sign
 	w.supersededBytes += sign * (len(o.Key) + len(o.Val))
 }
@@ -141,10 +180,10 @@ func (w *Set) Reserve(n int) {
 	}
 }
 
-// Bytes returns the total size of the ops' keys and values.
+// Bytes returns the total size of the ops' keys and values, without packed writes.
 func (w *Set) Bytes() int { return w.bytes }
 
-// Size returns the approximate size of the ops in a log record.
+// Size returns the approximate size of the ops in a log record, without packed writes.
 func (w *Set) Size() int {
 	const frame = 8 // kind and lengths
 	return w.bytes - w.supersededBytes + frame*(len(w.ops)-w.supersededOps)
@@ -169,8 +208,18 @@ func (w *Set) grow(n int) {
 	}
 }
 
-// Pop removes and returns the last op, and restores the op that it superseded.
+// Pop removes and returns the last op, and restores the ops that it superseded.
 func (w *Set) Pop() Op {
+	o := w.pop()
+	if o.Kind == OpRun {
+		w.runs = slices.Delete(w.runs, len(w.runs)-1, len(w.runs))
+		w.indexRuns()
+	}
+	return o
+}
+
+// pop is like Pop, but keeps the run of an OpRun.
+func (w *Set) pop() Op {
 	last := len(w.ops) - 1
 	o := w.ops[last]
 	w.bytes -= len(o.Key) + len(o.Val)
@@ -181,11 +230,15 @@ func (w *Set) Pop() Op {
 		w.flush = int(o.prev) + 1
 	case OpDeleteRange:
 		w.ranges = w.ranges[:len(w.ranges)-1]
+	case OpRun:
 	default:
+		if o.Superseded { // by a run that MoveTo is about to add again
+			w.setSuperseded(&o, false)
+		}
 		pos, _ := w.probe(o.Hash, o.Key)
 		w.table[pos] = o.prev + 1
 		if o.prev >= 0 {
-			w.supersede(&w.ops[o.prev], -1)
+			w.setSuperseded(&w.ops[o.prev], w.packedAfter(int(o.prev), o.Key))
 		} else {
 			w.table[pos] = -1
 		}
@@ -197,19 +250,27 @@ func (w *Set) Pop() Op {
 
 // Compact removes the ops at or after index from that are superseded, or for which obsolete returns
 // true. Savepoints up to from remain valid. from must not be less than Start, because counter
-// deltas do not carry across a FLUSHALL.
+// deltas do not carry across a FLUSHALL. If PackedSince(from) is true, use Pack instead.
 func (w *Set) Compact(from int, obsolete func(*Op) bool) {
 	ops := w.ops
-	for i := from; i < len(ops); i++ {
-		if o := &ops[i]; int(o.prev) >= from {
-			o.Delta.Add(ops[o.prev].Delta)
-		}
-	}
+	w.carryDeltas(from)
 	w.truncate()
 	for i, o := range ops {
 		ops[i] = Op{}
 		if i < from || o.Undo != nil || !o.Superseded && !obsolete(&o) {
 			w.addCopy(&o)
+		}
+	}
+	if len(w.runs) > 0 {
+		w.indexRuns()
+	}
+}
+
+// carryDeltas adds the delta of each op at or after index from to the op that supersedes it.
+func (w *Set) carryDeltas(from int) {
+	for i := from; i < len(w.ops); i++ {
+		if o := &w.ops[i]; int(o.prev) >= from {
+			o.Delta.Add(w.ops[o.prev].Delta)
 		}
 	}
 }
@@ -222,12 +283,13 @@ func (w *Set) Reset() {
 	ops := w.ops
 	w.truncate()
 	clear(ops)
+	w.runs = nil
 	if cap(w.ops) > MaxRetainedOps {
 		w.ops = nil
 	}
 }
 
-// truncate empties the set. The caller must zero the ops.
+// truncate empties the set, except for its runs. The caller must zero the ops.
 func (w *Set) truncate() {
 	w.own.reset()
 	w.clearTable()
@@ -254,11 +316,11 @@ func (w *Set) clearTable() {
 }
 
 // MoveTo moves the ops at or after index from whose keys start with prefix to another write set. It
-// returns the total size of their keys and values.
+// returns the total size of their keys and values. No packed write may have the prefix.
 func (w *Set) MoveTo(to *Set, from int, prefix []byte) (size int) {
 	last := slices.Clone(w.ops[from:])
 	for len(w.ops) > from {
-		w.Pop()
+		w.pop()
 	}
 	for _, o := range last {
 		if bytes.HasPrefix(o.Key, prefix) {
@@ -267,6 +329,9 @@ func (w *Set) MoveTo(to *Set, from int, prefix []byte) (size int) {
 		} else {
 			w.addCopy(&o)
 		}
+	}
+	if len(w.runs) > 0 {
+		w.indexRuns()
 	}
 	return size
 }

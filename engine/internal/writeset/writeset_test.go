@@ -47,7 +47,7 @@ func TestSetMatchesModel(t *testing.T) {
 		for j, at := range list {
 			o := &w.Ops()[at]
 			got[string(o.Key)] = string(o.Val)
-			if w.Find(o.Hash, o.Key) != int(at) || j > 0 && bytes.Compare(w.Ops()[list[j-1]].Key, o.Key) >= 0 {
+			if w.find(o.Hash, o.Key) != int(at) || j > 0 && bytes.Compare(w.Ops()[list[j-1]].Key, o.Key) >= 0 {
 				t.Fatalf("step %d: %s is out of order, or is not the key's last write", i, o.Key)
 			}
 		}
