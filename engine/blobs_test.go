@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"path"
 	"strings"
@@ -20,6 +21,7 @@ import (
 	"github.com/cairndb/cairn/engine/fsutil"
 	"github.com/cairndb/cairn/engine/internal/datadir"
 	"github.com/cairndb/cairn/engine/internal/storefs"
+	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/tools/poll"
 	"github.com/cairndb/cairn/tools/seeds"
 )
@@ -146,6 +148,42 @@ func (bt *blobTest) wantIntact(s *Store) {
 		bt.Errorf("key count is %d, want %d", n, len(bt.values))
 	}
 	checkStore(bt, s)
+}
+
+// The id of an unreadable record is unknown, but its sub-keys must still be reclaimed.
+func TestUnreadableRecordsLeaveNoSubKeys(t *testing.T) {
+	t.Parallel()
+	bt := newBlobTest(t)
+	s, sub := openTest(t, "d", bt.o), []byte("sub")
+	put := func(name string, db uint8) {
+		k := key(name)
+		k.DB = db
+		inTxn(t, s, k.Slot, func(tx *Txn) error {
+			id, err := tx.NewID(k.Slot)
+			h := keys.Header{Type: keys.TypeHash, Encoding: keys.EncodingSpread, ID: id, Count: 1, Bytes: keys.SubBytes(sub, sub)}
+			return errors.Join(err, tx.PutSub(k.Slot, id, sub, sub), tx.Put(k, h, []byte(blobValue(name, "old"))))
+		})
+	}
+	put("{k}intact", 0)
+	put("{k}intact", 1)
+	mustSet(t, s, "{k}string", blobValue("{k}string", "old"))
+	noError(t, s.Flush(t.Context()))
+	put("{k}first", 0)
+	put("{k}second", 0)
+	noError(t, errors.Join(s.Flush(t.Context()), s.Close()))
+	bt.values["{k}first"] = blobValue("{k}first", "old")
+	bt.corrupt("{k}first", func(b []byte, _ int) []byte { return b[:len(b)/2] })
+
+	s = openTest(t, "d", bt.o)
+	bt.replaceUnreadable(s, []string{"{k}first", "{k}second"})
+	_, err := s.Reclaim(t.Context(), ReclaimOptions{}, nil)
+	noError(t, errors.Join(err, s.Flush(t.Context())))
+	checkStore(t, s)
+	subs := storedSlot(t, s, key("k").Slot)
+	maps.DeleteFunc(subs, func(stored, _ string) bool { return stored[2] != byte(keys.KindSub) })
+	if len(subs) != 2 {
+		t.Errorf("got the sub-keys %q, want those of the intact keys", subs)
+	}
 }
 
 // TestCorruptBlob checks that only reads of corrupt values fail, and that overwriting or deleting

@@ -3,7 +3,6 @@ package engine
 import (
 	"bytes"
 	"encoding/binary"
-	"errors"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -360,45 +359,22 @@ func (t *Txn) retire(k Key, newID uint64, old *retired) error {
 		t.s.expired.Add(1)
 	}
 	if r.ID != 0 && r.ID != newID {
-		t.fold.deadIDs = true
 		count := r.Count
 		// A string's Count is in bytes, and a filter's includes pages that are not stored. With a
 		// count of 0, the reclaimer lists the sub-keys before it chooses how to delete them.
 		if r.Type == keys.TypeString || r.Bytes == 0 {
 			count = 0
 		}
-		key := keys.AppendGarbage(t.arena.Alloc(16)[:0], k.Slot, r.ID)
-		t.write(writeset.OpSet, k.Slot, key, binary.AppendUvarint(t.arena.Alloc(binary.MaxVarintLen64)[:0], count))
+		t.markDead(k.Slot, r.ID, count)
 	}
 	return nil
 }
 
-// A record whose value is in a corrupt blob file can still be replaced or deleted. Its key and
-// length are in an sstable, and its expiry time is in the index. Only its id is lost. Few records
-// with an id are long enough to be separated; their sub-keys are orphaned, which Check reports.
-
-// retireUnreadable is retire for a record whose read failed with cause. It returns cause if too
-// little is known about the record.
-func (t *Txn) retireUnreadable(k Key, old *retired, cause error) error {
-	if !errors.Is(cause, ErrCorrupt) {
-		return cause
-	}
-	key := keys.AppendMeta(nil, k.Slot, k.DB, k.Name)
-	size, err := t.s.db.ValueLen(key)
-	if err != nil || size <= keys.MaxHeaderLen {
-		return cause
-	}
-	var h keys.Header
-	if err = t.findExpiries(k, &h); err != nil {
-		return cause
-	}
-	if t.s.db.ShouldLog("unreadable") {
-		t.s.o.Logger.Warn("store: overwriting, deleting or expiring an unreadable record", "slot", k.Slot, "err", cause)
-	}
-	t.noteRetired(old, &h, int64(len(key)+size))
-	t.keyBuf = append(t.keyBuf[:0], key...)
-	t.remember(writeset.Hash(key), nil)
-	return nil
+// markDead schedules the reclamation of an id that has about count sub-keys.
+func (t *Txn) markDead(slot uint16, id, count uint64) {
+	t.fold.deadIDs = true
+	key := keys.AppendGarbage(t.arena.Alloc(16)[:0], slot, id)
+	t.write(writeset.OpSet, slot, key, binary.AppendUvarint(t.arena.Alloc(binary.MaxVarintLen64)[:0], count))
 }
 
 // noteRetired fills in old from the header of a record that contributes this many bytes to its
