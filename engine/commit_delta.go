@@ -19,8 +19,8 @@ import (
 // replica no read either, and replaces a corrupt copy there.
 
 const (
-	// maxBaseBytes limits the copies of a transaction. Each copy that is used saves as much memory
-	// in the log record.
+	// maxBaseBytes limits the copies of a transaction, except for those of large elements. Each copy
+	// that is used saves as much memory in the log record.
 	maxBaseBytes = 4 << 20
 	// maxNotedReads limits the records whose reads a transaction remembers.
 	maxNotedReads = 16 << 10
@@ -46,7 +46,7 @@ type deltaBase struct {
 func (e *deltaEncoder) reset() {
 	const retainedKeys, retainedBytes = 256, 256 << 10
 	switch n := len(e.read) + len(e.bases); {
-	case n > retainedKeys || max(e.copies.Used(), cap(e.base)) > retainedBytes:
+	case n > retainedKeys || max(e.copies.Used(), cap(e.base), cap(e.encoded)) > retainedBytes:
 		e.copies.Recycle()
 		*e = deltaEncoder{}
 	case n > 0:
@@ -94,7 +94,7 @@ func (t *Txn) keptBase(slot uint16, hash uint64, key []byte) []byte {
 // keepBase copies a value that was read from disk, unless the record cache has kept it.
 func (t *Txn) keepBase(slot uint16, hash uint64, key, value []byte) {
 	e, size := &t.deltas, len(key)+len(value)
-	if !t.mayWrite(slot) || t.background || len(value) > delta.MaxValue || e.copies.Used()+size > maxBaseBytes {
+	if !t.mayWrite(slot) || t.background || !t.hasMemoryForBase(size) {
 		return
 	}
 	if t.s.records.Has(hash, key) && !t.s.slots[slot].rangeDeleted {
@@ -104,6 +104,19 @@ func (t *Txn) keepBase(slot uint16, hash uint64, key, value []byte) {
 		e.bases = map[uint64]deltaBase{}
 	}
 	e.bases[hash] = deltaBase{e.copies.Copy(key), e.copies.Copy(value), t.s.slots[slot].offset}
+}
+
+func (t *Txn) hasMemoryForBase(size int) bool {
+	used := t.deltas.copies.Used()
+	if used+size <= maxBaseBytes {
+		return true
+	}
+	// The copy outlives the command's charges, but the charge for a write of the value covers it.
+	if size <= delta.MaxSmallValue || used > maxBaseBytes+t.set.Bytes() || !t.TryCharge(size) {
+		return false
+	}
+	t.Refund(size)
+	return true
 }
 
 // logDelta appends a write to the payload as a delta if possible, and reports whether it did.
@@ -124,6 +137,9 @@ func (t *Txn) logDelta(o *writeset.Op) bool {
 	}
 	if s.deltas.announce() != nil {
 		s.deltas.suspend(announceRetry)
+		return false
+	}
+	if len(o.Val) > delta.MaxSmallValue && !s.permitsLargeDeltas() {
 		return false
 	}
 	t.payload = logrecord.AppendOp(t.payload, delta.Kind, o.Key, e.encoded)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/cairndb/cairn/engine/fsutil"
 	"github.com/cairndb/cairn/engine/internal/datadir"
+	"github.com/cairndb/cairn/engine/internal/delta"
 	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/tools/poll"
 )
@@ -161,6 +162,49 @@ func TestDeltasOfSubKeys(t *testing.T) {
 			if isDelta := s.DeltasEnd() > 0; !sameStores(t, s, replica) || isDelta != (deletion == "none") {
 				t.Errorf("%d bytes, deletion %q: logged a delta: %v", size, deletion, isDelta)
 			}
+		}
+	}
+}
+
+// TestDeltasOfLargeElements changes the first byte of an element on disk, on both sides of the size
+// limits.
+func TestDeltasOfLargeElements(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		size, peerFormat, wantFormat int
+		isDelta                      bool
+	}{
+		{delta.MaxSmallValue, MaxFormat, 1, true},
+		{delta.MaxSmallValue + 2, MaxFormat, datadir.LargeDeltaFormat, true},
+		{delta.MaxSmallValue + 2, DeltaFormat, 1, false},
+		{maxBaseBytes + 2, MaxFormat, datadir.LargeDeltaFormat, true},
+	} {
+		s, replica, _ := openPair(t)
+		k, sub, text := key("k"), []byte("field"), []byte(largeText(1, c.size))
+		h := keys.Header{Type: keys.TypeHash, Encoding: keys.EncodingSpread, Count: 1, Bytes: keys.SubBytes(sub, text)}
+		inTxn(t, s, k.Slot, func(tx *Txn) (err error) {
+			h.ID, err = tx.NewID(k.Slot)
+			return errors.Join(err, tx.PutSub(k.Slot, h.ID, sub, text), tx.Put(k, h, nil))
+		})
+		s = reopen(t, s, (*Store).Close)
+		s.OnFormatRaise(func(format int) error {
+			if format > c.peerFormat {
+				return errOldNode
+			}
+			return nil
+		})
+		from := s.End()
+		inTxn(t, s, k.Slot, func(tx *Txn) error {
+			_, _, err := tx.GetSub(k.Slot, h.ID, sub)
+			return errors.Join(err, tx.PutSubParts(k.Slot, h.ID, sub, []byte("x"), text[1:]))
+		})
+		logged := s.End() - from
+		s = recoverAndCompare(t, s, replica)
+		if (logged < 500) != c.isDelta {
+			t.Errorf("%+v: logged %d bytes", c, logged)
+		}
+		if s.Format() != c.wantFormat || replica.Format() != c.wantFormat || s.SlotFormat() > catalogFormat {
+			t.Errorf("%+v: got the formats %d and %d, and %d for slots", c, s.Format(), replica.Format(), s.SlotFormat())
 		}
 	}
 }

@@ -59,9 +59,9 @@ func (f *formatState) set(format int) {
 // DeltaFormat.
 func (s *Store) Format() int { return int(s.format.announced.Load()) }
 
-// SlotFormat is like Format for the data of the slots, which excludes the catalog.
+// SlotFormat is like Format for the data of the slots, which excludes the catalog and the log.
 func (s *Store) SlotFormat() int {
-	if format := s.Format(); format != catalogUpdateFormat {
+	if format := s.Format(); format != catalogUpdateFormat && format != datadir.LargeDeltaFormat {
 		return format
 	}
 	return catalogFormat

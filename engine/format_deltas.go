@@ -99,6 +99,13 @@ func (d *deltaState) permitted() bool {
 	return d.verdict.Load().permitted
 }
 
+// permitsLargeDeltas raises the store's format for a delta of a value above delta.MaxSmallValue, and
+// reports whether that has succeeded. Unlike DeltaFormat, the format is permanent, because that is
+// how replicas and backups learn of it before they read such a delta.
+func (s *Store) permitsLargeDeltas() bool {
+	return s.permitFormat(datadir.LargeDeltaFormat) == nil && s.raiseFormat(datadir.LargeDeltaFormat) == nil
+}
+
 // suspend vetoes deltas for at least the given time.
 func (d *deltaState) suspend(period time.Duration) {
 	expires := wake.Nanos() + int64(period)

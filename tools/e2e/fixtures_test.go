@@ -33,7 +33,7 @@ import (
 
 var (
 	writeFixture = flag.Bool("write-fixture", false, "write the missing fixtures and field lists of testnode.Releases")
-	writeFormat  = flag.Bool("write-format", false, "write the fixture of data format 4 with this build")
+	writeFormat  = flag.Bool("write-format", false, "write the fixture of data format 5 with this build")
 )
 
 var fixtureArgs = []string{"--cluster-enabled", "yes", "--cluster-databases", "4"}
@@ -49,7 +49,7 @@ func TestFixturesOfReleases(t *testing.T) {
 		}
 	}
 	if *writeFormat {
-		buildFixture(t, format4Path, testnode.Binary(t), format4Writes, format4Reads)
+		buildFixture(t, format5Path, testnode.Binary(t), format5Writes, format5Reads)
 	}
 	if mustRecord(t, format3Path) {
 		buildFixture(t, format3Path, testnode.Format3Release.Binary(t), format3Writes, format3Reads)
@@ -57,8 +57,10 @@ func TestFixturesOfReleases(t *testing.T) {
 	if mustRecord(t, format2Path) {
 		buildFixture(t, format2Path, testnode.Format2Release.Binary(t), format2Writes, format2Reads())
 	}
-	if _, err := os.Stat(format4Path); err != nil {
-		t.Fatal(err)
+	for _, path := range []string{format4Path, format5Path} {
+		if _, err := os.Stat(path); err != nil {
+			t.Fatal(err)
+		}
 	}
 	archives, _ := filepath.Glob(filepath.Join(filepath.Dir(format2Path), "*.zip"))
 	for _, archive := range archives {
@@ -130,6 +132,8 @@ func checkFixture(t *testing.T, archive string) {
 			mustPipeline(t, conn, format2Writes(fixtureRounds))
 		case format4Path:
 			mustPipeline(t, conn, format4Writes(fixtureRounds))
+		case format5Path:
+			mustPipeline(t, conn, format5Writes(fixtureRounds))
 		case format3Path:
 			mustPipeline(t, conn, format3Writes(fixtureRounds))
 		}

@@ -12,10 +12,13 @@ import (
 )
 
 // MaxFormat is the newest data format that this release supports.
-const MaxFormat = 4
+const MaxFormat = 5
 
 // DeltaFormat is the data format of a directory whose log has deltas.
 const DeltaFormat = 4
+
+// LargeDeltaFormat is the data format of a store that has logged a delta of a value above 1 MiB.
+const LargeDeltaFormat = 5
 
 // MaxStoredFormat is the newest format of the data in Pebble.
 const MaxStoredFormat = 3

@@ -50,7 +50,7 @@ const Version = 1
 // store's data format is above contentVersion, it is the version of the store's manifests and of
 // the piece that raises its log to the format. Older releases therefore reject the restores that
 // they cannot read.
-const MaxFormat = 4
+const MaxFormat = 5
 
 // contentVersion is the lowest version of new manifests and pieces. The releases that reject it do
 // not know numbered heads, and would restore an older state.
