@@ -22,7 +22,15 @@ const (
 	nextName          = "next.tmp"
 	noSegment         = ^uint64(0) // segmentHeader.previous of the first segment
 	idSize            = 40         // length of a replication ID
-	prewriteChunk     = 8 << 20
+)
+
+const (
+	// prewriteBlock is the size of a write of zeros. Linux caches each write in one folio of up to
+	// 2 MiB, and a later sync of a few bytes processes their entire folio.
+	prewriteBlock = 32 << 10
+	// prewriteChunk is the size of the zeros between two syncs, so that the log's own syncs do not
+	// wait for the entire segment.
+	prewriteChunk = 8 << 20
 )
 
 // Reasons why a segment header is invalid.
@@ -159,22 +167,23 @@ func createSegmentFile(fs vfs.FS, name string, n int64) (*segment, error) {
 // need not also update the file's metadata, which roughly doubles their latency. Closing stop ends
 // it early.
 func (s *segment) prewrite(from uint64, stop <-chan struct{}) error {
-	zeros := make([]byte, prewriteChunk)
+	zeros := make([]byte, prewriteBlock)
 	for pos, end := s.position(from), segmentHeaderSize+s.reserved; pos < end; {
 		select {
 		case <-stop:
 			return nil
 		default:
 		}
-		n := min(prewriteChunk, end-pos)
+		n := min(prewriteBlock-pos%prewriteBlock, end-pos)
 		if _, err := s.file.WriteAt(zeros[:n], pos); err != nil {
 			return fileError(err)
 		}
-		// Sync in chunks, so that the log's own syncs do not wait for the entire segment.
+		if pos += n; pos%prewriteChunk != 0 {
+			continue
+		}
 		if err := s.file.SyncData(); err != nil {
 			return fileError(err)
 		}
-		pos += n
 	}
 	return fileError(s.file.Sync())
 }
