@@ -9,7 +9,7 @@ type costCase struct {
 	// fill is Lua that creates the value k of size n. r is redis.call, and e(i) is element i.
 	fill string
 	// requests are separated by semicolons or newlines, and each runs on the original value. @ is
-	// the key. #size, #most, #mid and #next are n, n-5, n/2 and n/2+5. #first, #element and #last
+	// the key, and \@ an at sign. #size, #most, #mid and #next are n, n-5, n/2 and n/2+5. #first, #element and #last
 	// are e(1), e(n/2) and e(n).
 	requests string
 }
@@ -164,4 +164,57 @@ var unmeasuredCommands = map[string]string{
 	"deletes a key as DEL does":                           "ft.del cairn.unstage",
 	"needs an eviction policy, and reads only the record": "object|freq",
 	"accesses no value":                                   "spublish ssubscribe sunsubscribe clusterscan",
+}
+
+// storeCostRequests has the requests of TestCostIsIndependentOfOtherKeys that costCases lacks. Each
+// request after "=>" runs after the steps before it. See otherKeys for the other keys.
+const storeCostRequests = `SET @ 1 => GET @; GETDEL @; GETEX @ EX 9; GETSET @ 2; MGET @ @new; DUMP @; COPY @ @new; DIGEST @; LCS @ @
+	SET @ 1 => INCR @; INCRBY @ 2; INCRBYFLOAT @ 2; INCREX @; DECR @; DECRBY @ 2; BITOP NOT @new @; DEBUG DIGEST-VALUE @
+	RESTORE @ 0 #payload; RESTORE-ASKING @ 0 #payload; CAIRN.LOAD @ #payload; CAIRN.UNSTAGE @ 1; MIGRATE 127.0.0.1 1 @ 0 1
+	SELECT 1; DEL @; SELECT 0; SET @ 1 => MOVE @ 1
+	HSET @ f v => HGETALL @; HKEYS @; HVALS @
+	HIMPORT PREPARE fields f => HIMPORT SET @ fields v
+	SADD @ m => SMEMBERS @; SUNION @ @; SUNIONCARD 1 @; SUNIONSTORE @new @
+	ZADD @ 1 m => ZUNION 1 @; ZUNIONSTORE @new 1 @
+	XADD @ 1 f v => CAIRN.XREPAIR @
+	PFADD @ a => PFADD @ b; PFCOUNT @; PFMERGE @new @; PFDEBUG ENCODING @
+	BF.RESERVE @ 0.01 100; CF.RESERVE @ 100; CMS.INITBYDIM @ 9 2; CMS.INITBYPROB @ 0.1 0.1; TOPK.RESERVE @ 3; TDIGEST.CREATE @
+	BF.ADD @ a => BF.SCANDUMP @ 0
+	CF.ADD @ a => CF.SCANDUMP @ 0; CF.COMPACT @
+	CMS.INITBYDIM @ 9 2 => CMS.MERGE @ 1 @
+	TDIGEST.CREATE @; TDIGEST.ADD @ 1 2 => TDIGEST.ADD @ 3; TDIGEST.BYRANK @ 0; TDIGEST.BYREVRANK @ 0; TDIGEST.CDF @ 1; TDIGEST.INFO @
+	TDIGEST.CREATE @; TDIGEST.ADD @ 1 2 => TDIGEST.MAX @; TDIGEST.MIN @; TDIGEST.MERGE @new 1 @; TDIGEST.QUANTILE @ 0.5; TDIGEST.RANK @ 1
+	TDIGEST.CREATE @; TDIGEST.ADD @ 1 2 => TDIGEST.REVRANK @ 1; TDIGEST.RESET @; TDIGEST.TRIMMED_MEAN @ 0.1 0.9
+	VADD @ VALUES 2 1 2 a => VSIM @ ELE a; VLINKS @ a
+	TS.CREATE @; TS.MGET FILTER id=50; TS.MRANGE - + FILTER id=50; TS.MREVRANGE - + FILTER id=50; TS.QUERYINDEX id=50
+	EVAL return~1 1 @; EVAL_RO return~1 1 @
+	SCRIPT LOAD return~1 => EVALSHA e0e1f9fabfc9d4800c877a703b823ac0578ff8db 1 @; EVALSHA_RO e0e1f9fabfc9d4800c877a703b823ac0578ff8db 1 @
+	FUNCTION LOAD REPLACE ` + costLibrary + ` => FCALL f 1 @; FCALL_RO f 1 @; FUNCTION DELETE l; FUNCTION FLUSH; FUNCTION LOAD REPLACE ` + costLibrary + `
+	MULTI; SET @ 1 => EXEC
+	LOLWUT; DBSIZE; RANDOMKEY; SCAN 0; KEYS {rare}*; SPUBLISH c m; SSUBSCRIBE c; SUNSUBSCRIBE c
+	SWAPDB 2 3; CAIRN.KEYS SCAN 0 99999999 COUNT 10; CAIRN.KEYS USAGE 0 99999999 COUNT 10; CAIRN.KEYS DEFINITIONS
+	SELECT 2; SET @ 1 => FLUSHDB
+	CLUSTERSCAN 0; CLUSTER COUNTKEYSINSLOT 1; CLUSTER GETKEYSINSLOT 1 5
+	FT.SEARCH idx \@tag:{t1}; FT.AGGREGATE idx w1 LOAD 1 tag; FT.PROFILE idx SEARCH QUERY w1; FT.EXPLAIN idx w1; FT.EXPLAINCLI idx w1
+	FT.HYBRID idx SEARCH w1 VSIM \@vector 00000001 FILTER w1; FT.INFO idx; FT._LIST; FT.SYNDUMP idx; FT.SYNUPDATE idx g a b
+	FT.GET idx doc:1; FT.MGET idx doc:1; FT.ADD idx @new 1 FIELDS tag new; FT.DEL idx @new; FT.ALIASLIST idx
+	FT.DICTADD words a => FT.DICTADD words b; FT.DICTDUMP words; FT.DICTDEL words a
+	FT.ALIASUPDATE alias idx => FT.ALIASUPDATE alias idx; FT.ALIASDEL alias
+	FT.ALIASUPDATE added idx; FT.ALIASDEL added => FT.ALIASADD added idx`
+
+const costLibrary = `#!lua~name=l|redis.register_function{function_name='f',callback=function()end,flags={'no-writes'}}`
+
+// storeCostExemptions lists the commands that TestCostIsIndependentOfOtherKeys omits, by reason.
+var storeCostExemptions = map[string]string{
+	"processes all data, or starts work that does": `flushall save bgsave bgrewriteaof sync psync cairn.sync cairn.keys|snapshot
+		cairn.backup|start cairn.purge|start cairn.scrub|start cairn.scrub|repair memory|bigkeys memory|purge`,
+	"processes all documents or terms of an index": "ft.create ft.alter ft.drop ft.dropindex ft.tagvals ft.spellcheck",
+	"visits each slot that has keys":               "cairn.keys|slots cluster|slot-stats",
+	"changes the node's role or slots, or stops it": `shutdown replicaof slaveof failover client|pause cairn.cut|begin
+		cluster|delslots cluster|delslotsrange cluster|flushslots cluster|flushslot cluster|reset cluster|meet cluster|recover`,
+	"waits for another node":             "wait waitaof cairn.waitsync",
+	"has no reply, or does not use keys": "client|reply replconf pfselftest",
+	"needs the output of another command, and writes one key": `bf.loadchunk cf.loadchunk cairn.loadchunk cairn.replace
+		cairn.tslink function|restore ft.cursor|read ft.cursor|del`,
+	"needs an eviction policy, and reads only the record": "object|freq",
 }

@@ -79,28 +79,58 @@ type costBench struct {
 	read atomic.Uint64
 }
 
-func (b *costBench) start(t *testing.T, fs vfs.FS) *testServer {
-	return start(t, setup{args: []string{"--dir", "/", "--worker-threads", "1"}, store: func(o *engine.Options) {
+func (b *costBench) start(t *testing.T, fs vfs.FS, s setup) *testServer {
+	s.args = append(s.args, "--dir", "/", "--worker-threads", "1")
+	s.store = func(o *engine.Options) {
 		o.FS, o.CacheBytes, o.Compression = readCountingFS{fs, &b.read}, 1, "none"
 		o.RecordCacheBytes, o.LogSegmentBytes, o.LogBacklogBytes = 256<<20, 1<<20, 1
-	}})
+	}
+	return start(t, s)
+}
+
+// startCold serves a copy of the store, of which only the block indexes are in memory.
+func (b *costBench) startCold(t *testing.T, s setup) *testServer {
+	srv := b.start(t, b.fs.CrashClone(vfs.CrashCloneCfg{}), s)
+	poll.Until(t, "the block indexes are loaded", func() bool {
+		st := srv.Store().Stats()
+		return st.IndexBytes > 0 && st.IndexMissing == 0
+	})
+	return srv
+}
+
+// costOf returns the cost of everything that the process does during a call of fn.
+func (b *costBench) costOf(srv *testServer, fn func()) cost {
+	total := func() cost {
+		var m runtime.MemStats
+		runtime.ReadMemStats(&m)
+		return cost{b.read.Load(), srv.Store().End(), m.TotalAlloc}
+	}
+	from := total()
+	fn()
+	to := total()
+	return cost{to.read - from.read, to.logged - from.logged, to.allocated - from.allocated}
 }
 
 func (b *costBench) fill(t *testing.T) {
-	c := b.start(t, b.fs).dial()
+	c := b.start(t, b.fs, setup{}).dial()
 	expect(t, c, "CONFIG SET maxmemory-clients 0", "+OK")
 	for _, value := range costCases {
 		for _, scale := range costScales {
-			value.do(t, c, scale, "EVAL", "local r, k, n = redis.call, KEYS[1], #size "+
-				"local function e(i) return ('%064d'):format(i) end "+value.fill, "1", "@")
+			value.eval(t, c, scale, value.fill)
 		}
 	}
+}
+
+// eval runs Lua with the variables that costCase.fill describes.
+func (v *costCase) eval(t *testing.T, c *wire.Conn, scale int, script string) {
+	v.do(t, c, scale, "EVAL", "local r, k, n = redis.call, KEYS[1], #size "+
+		"local function e(i) return ('%064d'):format(i) end "+script, "1", "@")
 }
 
 // do runs a request on one of the two values.
 func (v *costCase) do(t *testing.T, c *wire.Conn, scale int, args ...string) {
 	n := v.size * scale
-	r := strings.NewReplacer("@", fmt.Sprintf("{%s%03d}", v.name, scale), "#size", strconv.Itoa(n),
+	r := strings.NewReplacer(`\@`, "@", "@", fmt.Sprintf("{%s%03d}", v.name, scale), "#size", strconv.Itoa(n),
 		"#mid", strconv.Itoa(n/2), "#next", strconv.Itoa(n/2+5), "#element", fmt.Sprintf("%064d", n/2),
 		"#first", fmt.Sprintf("%064d", 1), "#last", fmt.Sprintf("%064d", n), "#most", strconv.Itoa(n-5))
 	for i := range args {
@@ -114,26 +144,14 @@ func (v *costCase) do(t *testing.T, c *wire.Conn, scale int, args ...string) {
 // measure runs probes, which must be for different values, on a cold copy of the store.
 func (b *costBench) measure(t *testing.T, probes ...*costProbe) {
 	ok := t.Run("cold", func(t *testing.T) {
-		srv := b.start(t, b.fs.CrashClone(vfs.CrashCloneCfg{}))
-		poll.Until(t, "the block indexes are loaded", func() bool {
-			st := srv.Store().Stats()
-			return st.IndexBytes > 0 && st.IndexMissing == 0
-		})
+		srv := b.startCold(t, setup{})
 		c := srv.dial()
 		expect(t, c, "DEBUG SLEEP 0", "+OK") // the first job and the first commit allocate buffers
 		expect(t, c, "SET k v", "+OK")
-		total := func() cost {
-			var m runtime.MemStats
-			runtime.ReadMemStats(&m)
-			return cost{b.read.Load(), srv.Store().End(), m.TotalAlloc}
-		}
 		// The small values go first, so that background work for a large one cannot raise a bound.
 		for i, scale := range costScales {
 			for _, p := range probes {
-				from := total()
-				p.value.do(t, c, scale, strings.Fields(p.request)...)
-				to := total()
-				p.costs[i] = cost{to.read - from.read, to.logged - from.logged, to.allocated - from.allocated}
+				p.costs[i] = b.costOf(srv, func() { p.value.do(t, c, scale, strings.Fields(p.request)...) })
 			}
 		}
 	})
