@@ -133,7 +133,9 @@ func (r *reader) readRecord(rec *wal.Record, fn visitor) error {
 		r.noteStoreWide(changeFlush)
 	}
 	_, n := binary.Uvarint(rec.Payload) // the number of operations
-	for ops := batchrepr.Reader(rec.Payload[max(n, 0):]); len(ops) > 0; {
+	all := batchrepr.Reader(rec.Payload[max(n, 0):])
+	expired := expiredKeys(all, rec.WallMillis)
+	for ops := all; len(ops) > 0; {
 		kind, key, value, _, err := ops.Next()
 		if err != nil {
 			r.noteGap(err)
@@ -149,7 +151,7 @@ func (r *reader) readRecord(rec *wal.Record, fn visitor) error {
 		case p.Kind == keys.KindGarbage:
 			r.resolved[id] = true
 		case p.Kind != keys.KindMeta:
-		case kind == pebble.InternalKeyKindDelete && hadExpired(&p, ops, rec.WallMillis):
+		case kind == pebble.InternalKeyKindDelete && expired[keyName{p.DB, string(p.Name)}]:
 		default:
 			if h, err := headerOf(kind, value); err == nil && h.ID != 0 {
 				r.resolved[valueID{p.Slot, h.ID}] = true
@@ -172,13 +174,28 @@ func headerOf(kind pebble.InternalKeyKind, value []byte) (h keys.Header, err err
 	return h, err
 }
 
-// hadExpired reports whether a deleted key had expired, as it does on the new primary too. The next
-// operation then deletes its entry in the expiry index.
-func hadExpired(deleted *keys.Parsed, rest batchrepr.Reader, now int64) bool {
-	kind, key, _, _, _ := rest.Next()
-	p, ok := keys.Parse(key)
-	return ok && kind == pebble.InternalKeyKindDelete && p.Kind == keys.KindExpiry && p.Expiry == keys.ExpireKey &&
-		p.DB == deleted.DB && bytes.Equal(p.Name, deleted.Name) && p.ExpireAt < now
+// keyName identifies a key by its physical database and its name.
+type keyName struct {
+	db   uint8
+	name string
+}
+
+// expiredKeys returns the keys that had expired when a record was written, as they do on the new
+// primary too. The record deletes their entries in the expiry index.
+func expiredKeys(ops batchrepr.Reader, now int64) (expired map[keyName]bool) {
+	for {
+		kind, key, _, ok, _ := ops.Next() // readRecord reports an error
+		if !ok {
+			return expired
+		}
+		p, ok := keys.Parse(key)
+		if ok && kind == pebble.InternalKeyKindDelete && p.Kind == keys.KindExpiry && p.Expiry == keys.ExpireKey && p.ExpireAt < now {
+			if expired == nil {
+				expired = map[keyName]bool{}
+			}
+			expired[keyName{p.DB, string(p.Name)}] = true
+		}
+	}
 }
 
 func (r *reader) readStoreWide(rec *wal.Record, key []byte) {

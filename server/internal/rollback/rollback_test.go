@@ -281,6 +281,41 @@ func TestHousekeepingIsNoRollback(t *testing.T) {
 	f.expectFiles(0)
 }
 
+// tightMeter grants every charge, but makes a transaction pack its writes.
+type tightMeter struct{}
+
+func (tightMeter) Charge(int) error         { return nil }
+func (tightMeter) TryCharge(int) bool       { return true }
+func (tightMeter) Refund(int)               {}
+func (tightMeter) Err() error               { return nil }
+func (tightMeter) Usage() (used, limit int) { return 1 << 20, 1 << 20 }
+
+// Packed writes are logged in key order, which separates a record from its expiry entry.
+func TestPackedRemovalOfExpiredKeysIsNoRollback(t *testing.T) {
+	f := newFixture(t)
+	f.store.SetActiveExpire(false)
+	each := func(fn func(*engine.Txn, engine.Key) error) {
+		f.update("", func(t *engine.Txn, _ engine.Key) (err error) {
+			t.StartMeter(tightMeter{})
+			defer t.StopMeter()
+			for i := 0; i < 500 && err == nil; i++ {
+				err = fn(t, f.store.Key(fmt.Sprint("{k}", i)))
+			}
+			return err
+		})
+	}
+	each(func(t *engine.Txn, k engine.Key) error {
+		return t.Put(k, keys.Header{Type: keys.TypeString, ExpireAt: 1}, nil)
+	})
+	f.fork = f.store.End()
+	each(func(t *engine.Txn, k engine.Key) error {
+		_, err := t.Delete(k)
+		return err
+	})
+	f.discard()
+	f.expect(0, Counts{})
+}
+
 func TestStoreWideChanges(t *testing.T) {
 	f := newFixture(t)
 	_, err := f.store.FlushSlot(keys.Slot([]byte("common")))

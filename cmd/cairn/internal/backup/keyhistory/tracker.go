@@ -139,6 +139,7 @@ func (t *tracker) applyOps(r *wal.Record, before *version, e *effects) error {
 		return errors.New("it has no operation count")
 	}
 	var last write // the previous operation on a meta record, if it was a write
+	var order ascendingKeys
 	for reader := batchrepr.Reader(r.Payload[n:]); ; {
 		kind, key, value, ok, err := reader.Next()
 		if err != nil || !ok {
@@ -158,6 +159,9 @@ func (t *tracker) applyOps(r *wal.Record, before *version, e *effects) error {
 		}
 		p, ok := keys.Parse(key)
 		set, w := kind != pebble.InternalKeyKindDelete, write{key, value, kind == engine.DeltaKind}
+		if ok && p.Kind == keys.KindMeta {
+			order.add(key)
+		}
 		switch {
 		case !ok || p.Slot != t.slot:
 		case p.Kind == keys.KindImport:
@@ -173,6 +177,7 @@ func (t *tracker) applyOps(r *wal.Record, before *version, e *effects) error {
 		default:
 			if p.DB == t.physical {
 				e.deleted, e.movedTo = true, receiver(t.versions[p.DB], last)
+				order.hasDeletion = true
 			}
 			delete(t.versions, p.DB)
 		}
@@ -181,8 +186,29 @@ func (t *tracker) applyOps(r *wal.Record, before *version, e *effects) error {
 				last = write{}
 			}
 		}
+		if order.hidesRename() {
+			e.movedTo = nil
+		}
 	}
 }
+
+// ascendingKeys describes the latest operations on meta records whose keys are in ascending order.
+// A large transaction logs its writes in that order, where adjacent operations are unrelated.
+type ascendingKeys struct {
+	last        []byte
+	n           int
+	hasDeletion bool // of the tracked key
+}
+
+func (a *ascendingKeys) add(key []byte) {
+	if bytes.Compare(key, a.last) < 0 {
+		*a = ascendingKeys{}
+	}
+	a.last, a.n = key, a.n+1
+}
+
+// hidesRename reports whether the deletion is among too many ascending keys for a coincidence.
+func (a *ascendingKeys) hidesRename() bool { return a.hasDeletion && a.n >= 12 }
 
 // write is an operation that sets a meta record.
 type write struct {
