@@ -170,19 +170,26 @@ func TestUnreadableRecordsLeaveNoSubKeys(t *testing.T) {
 	noError(t, s.Flush(t.Context()))
 	put("{k}first", 0)
 	put("{k}second", 0)
+	var kept Record
+	put("{k}rewritten", 0)
+	inTxn(t, s, key("k").Slot, func(tx *Txn) (err error) {
+		kept, _, err = tx.Get(key("{k}rewritten"))
+		return err
+	})
 	noError(t, errors.Join(s.Flush(t.Context()), s.Close()))
 	bt.values["{k}first"] = blobValue("{k}first", "old")
 	bt.corrupt("{k}first", func(b []byte, _ int) []byte { return b[:len(b)/2] })
 
 	s = openTest(t, "d", bt.o)
 	bt.replaceUnreadable(s, []string{"{k}first", "{k}second"})
+	inTxn(t, s, key("k").Slot, func(tx *Txn) error { return tx.Put(key("{k}rewritten"), kept.Header, nil) })
 	_, err := s.Reclaim(t.Context(), ReclaimOptions{}, nil)
 	noError(t, errors.Join(err, s.Flush(t.Context())))
 	checkStore(t, s)
 	subs := storedSlot(t, s, key("k").Slot)
 	maps.DeleteFunc(subs, func(stored, _ string) bool { return stored[2] != byte(keys.KindSub) })
-	if len(subs) != 2 {
-		t.Errorf("got the sub-keys %q, want those of the intact keys", subs)
+	if len(subs) != 3 {
+		t.Errorf("got the sub-keys %q, want those of the intact and rewritten keys", subs)
 	}
 }
 

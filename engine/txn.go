@@ -344,7 +344,7 @@ func (t *Txn) retire(k Key, newID uint64, old *retired) error {
 		return stale.Error(k.Slot)
 	}
 	if err := t.seekFor(k, NeedExpiry); err != nil {
-		return t.retireUnreadable(k, old, err)
+		return t.retireUnreadable(k, newID, old, err)
 	}
 	if s := t.memo.skipped; s.Len > 0 { // it has neither an id nor an expiry time
 		t.noteRetired(old, &keys.Header{}, int64(len(t.memo.key))+int64(s.Len))

@@ -20,7 +20,7 @@ import (
 
 // retireUnreadable is retire for a record whose read failed with cause. It returns cause if too
 // little is known about the record.
-func (t *Txn) retireUnreadable(k Key, old *retired, cause error) error {
+func (t *Txn) retireUnreadable(k Key, newID uint64, old *retired, cause error) error {
 	if !errors.Is(cause, ErrCorrupt) {
 		return cause
 	}
@@ -39,8 +39,12 @@ func (t *Txn) retireUnreadable(k Key, old *retired, cause error) error {
 	counted := int64(len(key) + size)
 	if t.mayHaveID(k) {
 		if others, ok := t.listOthers(k); ok {
-			if err = t.markOrphans(k.Slot, others.ids); err != nil {
+			orphans, err := t.findOrphans(k.Slot, append(others.ids, newID))
+			if err != nil {
 				return cause
+			}
+			for _, id := range orphans {
+				t.markDead(k.Slot, id, 0)
 			}
 			counted = others.missingBytes
 		}
@@ -73,7 +77,7 @@ func (t *Txn) mayHaveID(k Key) bool {
 
 // otherRecords describes the records of a slot, except one.
 type otherRecords struct {
-	ids []uint64 // sorted
+	ids []uint64
 	// missingBytes is the part of the counters of the excepted record's database that they do not
 	// explain.
 	missingBytes int64
@@ -110,19 +114,19 @@ func (t *Txn) listOthers(k Key) (others otherRecords, ok bool) {
 			others.missingBytes = int64(db.Bytes)
 		}
 	}
-	slices.Sort(others.ids)
 	return others, others.missingBytes > 0
 }
 
-// markOrphans marks the ids of a slot dead that have sub-keys in Pebble, are not among live, and
-// are not being written in parts.
-func (t *Txn) markOrphans(slot uint16, live []uint64) error {
+// findOrphans returns the ids of a slot that have sub-keys in Pebble, are not among live, and are
+// not being written in parts. It sorts live.
+func (t *Txn) findOrphans(slot uint16, live []uint64) (orphans []uint64, _ error) {
 	it, err := t.s.db.NewIter(&pebble.IterOptions{
 		LowerBound: keys.AppendKind(nil, slot, keys.KindSub), UpperBound: keys.AppendKindEnd(nil, slot, keys.KindSub),
 	})
 	if err != nil {
-		return storeerr.Wrap(err)
+		return nil, storeerr.Wrap(err)
 	}
+	slices.Sort(live)
 	for ok := it.First(); ok; {
 		p, parsed := keys.Parse(it.Key())
 		if !parsed {
@@ -130,9 +134,9 @@ func (t *Txn) markOrphans(slot uint16, live []uint64) error {
 			continue
 		}
 		if _, found := slices.BinarySearch(live, p.ID); !found && !t.partialIDs[subtree.ValueID{Slot: slot, ID: p.ID}] {
-			t.markDead(slot, p.ID, 0)
+			orphans = append(orphans, p.ID)
 		}
 		ok = it.SeekGE(keys.AppendSubEnd(nil, slot, p.ID))
 	}
-	return storeerr.Wrap(it.Close())
+	return orphans, storeerr.Wrap(it.Close())
 }
