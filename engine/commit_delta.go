@@ -33,6 +33,7 @@ type deltaEncoder struct {
 	copies arena.Arena
 	// omitted is the number of bytes that deltas have saved in the payload.
 	omitted       int
+	largeCopies   int    // the part of copies beyond maxBaseBytes, which writeMemory includes
 	inStaleSlot   bool   // the commit writes to a slot that has a stale key
 	base, encoded []byte // scratch space
 }
@@ -94,10 +95,10 @@ func (t *Txn) keptBase(slot uint16, hash uint64, key []byte) []byte {
 // keepBase copies a value that was read from disk, unless the record cache has kept it.
 func (t *Txn) keepBase(slot uint16, hash uint64, key, value []byte) {
 	e, size := &t.deltas, len(key)+len(value)
-	if !t.mayWrite(slot) || t.background || !t.hasMemoryForBase(size) {
+	if !t.mayWrite(slot) || t.background || t.s.records.Has(hash, key) && !t.s.slots[slot].rangeDeleted {
 		return
 	}
-	if t.s.records.Has(hash, key) && !t.s.slots[slot].rangeDeleted {
+	if e.copies.Used()+size > maxBaseBytes && !t.chargeLargeBase(slot, size) {
 		return
 	}
 	if e.bases == nil {
@@ -106,16 +107,22 @@ func (t *Txn) keepBase(slot uint16, hash uint64, key, value []byte) {
 	e.bases[hash] = deltaBase{e.copies.Copy(key), e.copies.Copy(value), t.s.slots[slot].offset}
 }
 
-func (t *Txn) hasMemoryForBase(size int) bool {
-	used := t.deltas.copies.Used()
-	if used+size <= maxBaseBytes {
-		return true
-	}
-	// The copy outlives the command's charges, but the charge for a write of the value covers it.
-	if size <= delta.MaxSmallValue || used > maxBaseBytes+t.set.Bytes() || !t.TryCharge(size) {
+// chargeLargeBase charges for the copy of a large element beyond maxBaseBytes, and reports whether
+// it has. It declines unless a write of the element would still fit, and the transaction has written
+// about as much as it has copied.
+func (t *Txn) chargeLargeBase(slot uint16, size int) bool {
+	e, write := &t.deltas, (1+commitCopies)*size
+	if size <= delta.MaxSmallValue || !t.mayLogDeltas(slot) || e.largeCopies > maxBaseBytes+t.set.Bytes() {
 		return false
 	}
-	t.Refund(size)
+	if t.meter != nil {
+		if !t.meter.TryCharge(size + write + 2*unmeteredWrites) {
+			return false
+		}
+		t.meter.Refund(write + 2*unmeteredWrites)
+		t.covered, t.writes = t.covered+size, t.writes+size
+	}
+	e.largeCopies += size
 	return true
 }
 
@@ -131,15 +138,19 @@ func (t *Txn) logDelta(o *writeset.Op) bool {
 		value, _ := h.Decode(o.Val)
 		prefix = min(len(o.Val)-len(value)+1, len(o.Val))
 	}
+	base, large := t.baseOf(o), len(o.Val) > delta.MaxSmallValue
+	if large && len(base) == 0 { // a new element of zeros is not worth a newer format
+		return false
+	}
 	var ok bool
-	if e.encoded, ok = delta.Encode(e.encoded, t.baseOf(o), o.Val, prefix); !ok {
+	if e.encoded, ok = delta.Encode(e.encoded, base, o.Val, prefix); !ok {
 		return false
 	}
 	if s.deltas.announce() != nil {
 		s.deltas.suspend(announceRetry)
 		return false
 	}
-	if len(o.Val) > delta.MaxSmallValue && !s.permitsLargeDeltas() {
+	if large && s.raiseForLargeDeltas() != nil {
 		return false
 	}
 	t.payload = logrecord.AppendOp(t.payload, delta.Kind, o.Key, e.encoded)

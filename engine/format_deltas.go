@@ -99,11 +99,14 @@ func (d *deltaState) permitted() bool {
 	return d.verdict.Load().permitted
 }
 
-// permitsLargeDeltas raises the store's format for a delta of a value above delta.MaxSmallValue, and
-// reports whether that has succeeded. Unlike DeltaFormat, the format is permanent, because that is
-// how replicas and backups learn of it before they read such a delta.
-func (s *Store) permitsLargeDeltas() bool {
-	return s.permitFormat(datadir.LargeDeltaFormat) == nil && s.raiseFormat(datadir.LargeDeltaFormat) == nil
+// raiseForLargeDeltas raises the store's format for a delta of a value above delta.MaxSmallValue.
+// Unlike DeltaFormat, that format is permanent, because its log record is how replicas and backups
+// learn of it before they read such a delta.
+func (s *Store) raiseForLargeDeltas() error {
+	if err := s.permitFormat(datadir.LargeDeltaFormat); err != nil {
+		return err
+	}
+	return s.raiseFormat(datadir.LargeDeltaFormat)
 }
 
 // suspend vetoes deltas for at least the given time.

@@ -130,7 +130,7 @@ func (t *Txn) writeMemory() int {
 	ops, bytes := t.set.Len(), t.set.Bytes()
 	_, superseded := t.set.Superseded()
 	n := min(t.arena.Used(), bytes+ops*arena.MaxChunk) + commitCopies*(bytes-superseded) + 2*ops*opBytes
-	n += packedMemory(t.set.Packed())
+	n += packedMemory(t.set.Packed()) + t.deltas.largeCopies
 	if t.events != nil { // they outlive the writes that a fold removes
 		n += 2 * t.events.Size()
 	}

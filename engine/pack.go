@@ -24,7 +24,7 @@ func (t *Txn) packFor(memory int) {
 		return
 	}
 	from := t.foldStart()
-	if t.writeMemory() < t.nextPack && from >= t.packStart {
+	if t.writeMemory() < t.nextPack && from >= t.packStart || t.heldBytes() > MaxTxnBytes {
 		return
 	}
 	_, limit := usage(m)

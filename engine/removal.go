@@ -14,7 +14,7 @@ import (
 
 const (
 	// smallDeletes is the memory up to which deletions always count as fitting.
-	smallDeletes = 16 << 10
+	smallDeletes = 4 << 10
 	// Deletions leave 1/spareShare of the limit to the rest of the request. A rebuild must fit in
 	// there, so it uses parts of at most 1/partShare of the limit.
 	spareShare = 4

@@ -66,7 +66,7 @@ func (t *Txn) spill() {
 	if !t.fits(m, limit/rescanShare) {
 		values, _ = t.changedValues(minSpillMemory)
 		values = slices.DeleteFunc(values, func(v *spillValue) bool { return !v.worthCopying(limit) })
-		t.spillValues(values[:min(len(values), maxSpillSteps/(t.set.Len()+1))], growth, limit)
+		t.spillValues(values[:min(len(values), maxSpillSteps/(t.set.Len()+len(values)+1))], growth, limit)
 	}
 	if !t.fits(m, limit/rescanShare) && growth <= int64(limit) && t.s.o.Spread != nil {
 		t.spreadRecords()

@@ -161,6 +161,9 @@ func TestRemovalsFitInMemory(t *testing.T) {
 		{name: "long members", fill: evalLoop(3000, "r('zadd',k,0,(1e6+i)..('m'):rep(i<300~and~4000~or~0))"), requests: []string{
 			"ZREMRANGEBYLEX @ - (1000300",
 		}},
+		{name: "many long members", limit: "4mb", fill: evalLoop(5000, "r('zadd',k,i,i..('m'):rep(1000))"), requests: []string{
+			"ZREMRANGEBYRANK @ 0 1049",
+		}},
 		{name: "many keys", fill: evalLoop(1000, "r('zadd',k,i,i)"), requests: []string{
 			numbered("COPY @ @%d REPLACE\n", 40) + inMulti(numbered("ZREMRANGEBYSCORE @%d 0 200\n", 40)+"ZREMRANGEBYSCORE @ 0 200\n"),
 		}},
@@ -199,6 +202,7 @@ func TestRemovalsFitInMemory(t *testing.T) {
 			}),
 		},
 	} {
+		w.limit = cmp.Or(w.limit, "2mb") // so that packing does not suffice for most requests
 		t.Run(w.name, w.check)
 	}
 }

@@ -307,7 +307,7 @@ func (z *ZSet) RemoveSpan(s Span, skip, limit int64) (removed int64, err error) 
 		if err != nil {
 			return 0, err
 		}
-		return int64(len(run)), z.removeRun(run)
+		return int64(len(run)), z.removeRun(run, int64(len(run)))
 	}
 	n, err := z.Count(s)
 	if n -= skip; limit >= 0 {
@@ -330,7 +330,7 @@ func (z *ZSet) RemoveSpan(s Span, skip, limit int64) (removed int64, err error) 
 		return n, z.rewriteWithoutSpan(s, skip, n)
 	}
 	for left := n; ; {
-		if err := z.removeRun(run); err != nil {
+		if err := z.removeRun(run, n); err != nil {
 			return 0, err
 		}
 		if left -= int64(len(run)); left == 0 || len(run) == 0 {
@@ -420,7 +420,7 @@ func (z *ZSet) Pop(greatest bool, n int64) (popped []Scored, err error) {
 		}
 		return popped, z.rewriteWithout(0, n)
 	}
-	return popped, z.removeRun(popped)
+	return popped, z.removeRun(popped, n)
 }
 
 // PopEach is like Pop, but calls fn for each element instead of keeping them all in memory. An
@@ -480,8 +480,8 @@ func (z *ZSet) clear() error {
 }
 
 // removeRun removes consecutive elements, given in ascending or descending order, and saves the
-// set.
-func (z *ZSet) removeRun(run []Scored) error {
+// set. total is the length of the whole removal, of which run may be a part.
+func (z *ZSet) removeRun(run []Scored, total int64) error {
 	if len(run) == 0 {
 		return nil
 	}
@@ -495,7 +495,7 @@ func (z *ZSet) removeRun(run []Scored) error {
 		z.cutPacked(min(a, b), max(aEnd, bEnd), int64(len(run)))
 		return z.Save()
 	}
-	rangeDeleted := len(run) >= minZSetRangeDelete
+	rangeDeleted := total >= minZSetRangeDelete
 	if rangeDeleted {
 		if err := z.deleteSortKeys(run[0], run[len(run)-1]); err != nil {
 			return err

@@ -29,7 +29,7 @@ type entry struct {
 }
 
 // chunkBytes is the length at which a chunk is complete. An entry can address 2 GiB, which is more
-// than a transaction may write.
+// than a transaction may pack.
 const chunkBytes = 32 << 10
 
 // cutField splits a length-prefixed field off b.

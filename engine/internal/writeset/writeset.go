@@ -318,7 +318,7 @@ func (w *Set) clearTable() {
 // MoveTo moves the ops at or after index from whose keys start with prefix to another write set. It
 // returns the total size of their keys and values. No packed write may have the prefix.
 func (w *Set) MoveTo(to *Set, from int, prefix []byte) (size int) {
-	last := slices.Clone(w.ops[from:])
+	last, movesRuns := slices.Clone(w.ops[from:]), w.PackedSince(from)
 	for len(w.ops) > from {
 		w.pop()
 	}
@@ -330,7 +330,7 @@ func (w *Set) MoveTo(to *Set, from int, prefix []byte) (size int) {
 			w.addCopy(&o)
 		}
 	}
-	if len(w.runs) > 0 {
+	if movesRuns {
 		w.indexRuns()
 	}
 	return size
