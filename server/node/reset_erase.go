@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/cairndb/cairn/engine"
@@ -75,6 +76,11 @@ func (n *Node) deleteReplicatedKeys() error {
 		return err
 	}
 	n.recordReset(false)
+	// The flush has removed the data of any corrupt file, but the store notices that a moment later.
+	// If a file stays corrupt, the purge names it.
+	_ = n.awaitForReset("the removal of corrupt files", func() bool {
+		return !slices.ContainsFunc(n.CurrentStore().Health().Damage, func(d engine.Damage) bool { return len(d.Slots) > 0 })
+	})
 	return nil
 }
 
