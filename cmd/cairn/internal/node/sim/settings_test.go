@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -339,8 +340,11 @@ func TestLoweredNodeTimeoutKeepsOnePrimary(t *testing.T) {
 		}
 		s.Skip(2 * time.Second)
 		do(t, primary, "GET", "k") // its lease is still valid
-		eventually(t, replica, "CLUSTER", "FAILOVER", "FORCE")
-		eventually(t, replica, "GET", "k")
+		poll.Succeeds(t, time.Minute, func() error {
+			_, _ = replica.Do("CLUSTER", "FAILOVER", "FORCE") // an automatic failover may come first
+			v, err := replica.Do("GET", "k")
+			return errors.Join(err, v.Err())
+		})
 		if v, err := primary.Do("GET", "k"); err == nil && !v.IsError() {
 			t.Error("violation: two primaries serve")
 		}
