@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"math"
+	"math/big"
 	"slices"
 	"strings"
 
@@ -41,6 +42,12 @@ const (
 func listed(names []string, name string) bool {
 	container, sub, _ := strings.Cut(name, "|")
 	return slices.Contains(names, name) || sub != "help" && slices.Contains(names, container)
+}
+
+// isForeignCursor reports whether a cursor is a number that no scan returns, except -1.
+func isForeignCursor(cursor string) bool {
+	n, ok := new(big.Int).SetString(cursor, 10)
+	return ok && (!n.IsInt64() || n.Int64() < -1 || n.Int64() >= int64(keys.CursorEnd))
 }
 
 // restrictions imposes the limits of a proxy on the oracle, and counts the requests of interest.
@@ -140,6 +147,8 @@ func (c *restrictedConn) rejection(args []string) string {
 	case c.inMulti && (listed(notInTransaction, name) || c.shards > 1 && listed(allShards, name) || c.namespace && listed(allKeys, name)):
 		c.indivisible = true
 		return fmt.Sprintf(errUnavailable, name, "in a transaction ")
+	case name == "scan" && !c.inMulti && isForeignCursor(args[1]):
+		return resp.ErrCursor
 	case name == "multi":
 		c.inMulti = true
 	case name == "reset", name == "quit":
