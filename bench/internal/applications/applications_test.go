@@ -32,9 +32,11 @@ func TestWorkloadsCheckReplies(t *testing.T) {
 		"stream": "XADD XREADGROUP XACK XCLAIM", "expiry": "PEXPIRE EXISTS HGET",
 		"files": "WATCH HGET GET EXEC", "queue": "LPUSH BRPOP", "sessions": "GET EXPIRE",
 		"profiles": "HGETALL HINCRBY", "limiter": "EVALSHA", "ranks": "ZADD ZREVRANK ZREVRANGE",
+		"visitors": "PFADD PFCOUNT", "windows": "EXEC", "chat": "LPUSH LTRIM LRANGE", "fragments": "MGET SET",
+		"jobs": "HSET HMGET DEL",
 	}
 	direct := node{Node: testnode.StartCairn(t), config: harness.CairnInCgroup("Cairn", "", nil), isCairn: true}
-	for _, w := range workloads {
+	for _, w := range slices.Concat(workloads, heldOutWorkloads) {
 		run := func(t *testing.T, target node, d time.Duration) error {
 			n := w.data.itemsAt(testScale)
 			v, err := direct.Do("FLUSHALL")

@@ -10,6 +10,8 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -35,7 +37,7 @@ func Run(ctx context.Context, o harness.Options, binary string, out io.Writer) e
 	if o.Rounds < 1 || o.RowTime <= 0 || o.Scale < 0 {
 		return errors.New("-rounds, -row-time and -scale must be positive")
 	}
-	chosen, err := harness.Choose(o.Tests, TestNames())
+	chosen, err := harness.Choose(cmp.Or(o.Tests, strings.Join(TestNames(), ",")), append(TestNames(), HeldOutNames()...))
 	if err != nil {
 		return err
 	}
@@ -46,7 +48,7 @@ func Run(ctx context.Context, o harness.Options, binary string, out io.Writer) e
 	corpus() // generated outside of the measurements
 	var rows []tableRow
 	var failures error
-	for _, w := range workloads {
+	for _, w := range slices.Concat(workloads, heldOutWorkloads) {
 		if !chosen[w.name] {
 			continue
 		}

@@ -43,9 +43,14 @@ var workloads = []workload{
 	{name: "ranks", data: &leaderboardData, measure: timed(ranks), notInMean: true},
 }
 
-// TestNames returns the names that -tests accepts.
-func TestNames() []string {
-	return harness.NamesOf(workloads, func(w workload) string { return w.name })
+// TestNames returns the names of the workloads that run by default.
+func TestNames() []string { return namesOf(workloads) }
+
+// HeldOutNames returns the other names that -tests accepts.
+func HeldOutNames() []string { return namesOf(heldOutWorkloads) }
+
+func namesOf(list []workload) []string {
+	return harness.NamesOf(list, func(w workload) string { return w.name })
 }
 
 // TestsByData groups the workloads that share a data set, which one run loads only once.
