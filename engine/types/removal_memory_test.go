@@ -60,6 +60,11 @@ func TestTrimIrregularListInLittleMemory(t *testing.T) {
 	})
 	update(func(tx *engine.Txn, l *List) error {
 		tx.StartMeter(&smallMeter{limit: 8 << 10})
+		// An earlier write takes most of the memory that needs no charge.
+		if err := SetString(tx, key("{l}other"), make([]byte, 14<<10), 0); err != nil {
+			return err
+		}
+		tx.Mark()
 		return l.Trim(240*255, 260*255)
 	})
 	update(func(_ *engine.Txn, l *List) error {
