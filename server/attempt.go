@@ -18,9 +18,10 @@ const (
 	maxAttemptWeight = 128 << 10
 )
 
-// mayAttempt reports whether a request whose slots are locked should run as an attempt.
+// mayAttempt reports whether a request whose slots are locked should run as an attempt. A blocked
+// client that was woken must keep its locks, or another client could take its element.
 func (x *executor) mayAttempt(c *conn, n *footprint) bool {
-	if c.attempts >= maxAttempts || n.world || !n.cmd.Interruptible() || n.write && !x.txn.CheapToRollBack(n.slots) {
+	if c.attempts >= maxAttempts || c.Waits() || n.world || !n.cmd.Interruptible() || n.write && !x.txn.CheapToRollBack(n.slots) {
 		return false
 	}
 	weight, spread := uint64(n.cmd.Weight(len(n.args), c.reader.Size())), false

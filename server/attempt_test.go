@@ -20,6 +20,8 @@ var attemptCases = []string{
 	"SMEMBERS @set", "SINTER @set @set2", "SUNIONSTORE @new @set @set2", "SDIFF @set @set2",
 	"ZRANGE @zset 20 90", "ZREVRANGE @zset 0 70 WITHSCORES", "ZCOUNT @zset 10 100", "ZREMRANGEBYSCORE @zset 40 60",
 	"ZPOPMIN @zset 30", "ZRANGESTORE @new @zset 5 80", "XRANGE @stream 50 140", "XREVRANGE @stream + - COUNT 80",
+	"BRPOP @new @list 0", "BLMPOP 0 1 @list LEFT COUNT 60", "BLMOVE @list @new LEFT RIGHT 0", "BZPOPMAX @zset 0",
+	"XREAD COUNT 80 BLOCK 0 STREAMS @stream 20",
 }
 
 // attemptFixture returns the requests that create a key of about 20 kB, or none for a new key.

@@ -39,7 +39,7 @@ const (
 // it returns false, and the handler replies as if the timeout had expired.
 func (c *Ctx) Block(block clients.Block) bool {
 	switch {
-	case c.nested, c.saveChanges() != nil:
+	case c.nested, c.saveChanges() != nil, c.Txn.Interrupted():
 		return false
 	case c.Waits(): // keeps its queue position and deadline
 		c.outcome = Blocked

@@ -26,7 +26,7 @@ func EveryNth(args [][]byte, n int) [][]byte {
 func (c *Command) Interruptible() bool {
 	switch c.Group {
 	case "string", "bitmap", "hash", "list", "set", "sorted-set", "geo", "stream":
-		return c.Flags&(Blocking|Slow|Samples) == 0
+		return c.Flags&(Slow|Samples) == 0
 	}
 	return false
 }
