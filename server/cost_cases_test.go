@@ -9,8 +9,8 @@ type costCase struct {
 	// fill is Lua that creates the value k of size n. r is redis.call, and e(i) is element i.
 	fill string
 	// requests are separated by semicolons or newlines, and each runs on the original value. @ is
-	// the key, and \@ an at sign. #size, #most, #mid and #next are n, n-5, n/2 and n/2+5. #first, #element and #last
-	// are e(1), e(n/2) and e(n).
+	// the key, and \@ an at sign. #size, #most, #mid and #next are n, n-5, n/2 and n/2+5. #first,
+	// #element and #last are e(1), e(n/2) and e(n).
 	requests string
 }
 

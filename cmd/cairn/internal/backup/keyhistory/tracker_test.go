@@ -14,7 +14,7 @@ import (
 	wal "github.com/cairndb/cairn/engine/log"
 )
 
-// A deletion that follows the write of an equal value is a rename, unless the record is in key order.
+// A deletion that follows the write of an equal value is a rename, unless the record is sorted.
 func TestSortedRecordHasNoRenames(t *testing.T) {
 	t.Parallel()
 	var sorted [][]byte
