@@ -41,8 +41,9 @@ const (
 	// MinValue is the length below which a value is not worth the read that a delta costs a
 	// replica.
 	MinValue = 1 << 10
-	// MaxValue is the maximum length of a result, and MaxSmallValue the maximum in data format 4.
-	MaxValue      = 64 << 20
+	// MaxValue is the maximum length of a result.
+	MaxValue = 64 << 20
+	// MaxSmallValue is the maximum length of a result in data format 4.
 	MaxSmallValue = 1 << 20
 
 	checksumLen = 16
