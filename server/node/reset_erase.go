@@ -16,6 +16,8 @@ const (
 	// release of the log.
 	resetWait = time.Minute
 	resetPoll = 5 * time.Millisecond
+	// damageWait is shorter, because corruption that remains is an error.
+	damageWait = 10 * time.Second
 )
 
 // erase deletes what the node had from its cluster, and then erases all deleted data from the
@@ -49,6 +51,7 @@ func (n *Node) erase() error {
 	if err := n.Replication.DiscardCopies(); err != nil {
 		return err
 	}
+	n.awaitRemovalOfDamage()
 	if err := n.purgeStoreForReset(); err != nil {
 		return err
 	}
@@ -76,11 +79,6 @@ func (n *Node) deleteReplicatedKeys() error {
 		return err
 	}
 	n.recordReset(false)
-	// The flush has removed the data of any corrupt file, but the store notices that a moment later.
-	// If a file stays corrupt, the purge names it.
-	_ = n.awaitForReset("the removal of corrupt files", func() bool {
-		return !slices.ContainsFunc(n.CurrentStore().Health().Damage, func(d engine.Damage) bool { return len(d.Slots) > 0 })
-	})
 	return nil
 }
 
@@ -113,6 +111,19 @@ func (n *Node) flushAll() error {
 		return err
 	}
 	return txn.Commit()
+}
+
+// awaitRemovalOfDamage gives the store time to notice that a flush has removed the data of its
+// corrupt files. If a file stays corrupt, the purge names it.
+func (n *Node) awaitRemovalOfDamage() {
+	ctx, cancel := context.WithTimeout(n.ctx, damageWait)
+	defer cancel()
+	affectsData := func(d engine.Damage) bool { return len(d.Slots) > 0 }
+	for slices.ContainsFunc(n.CurrentStore().Health().Damage, affectsData) {
+		if wake.Sleep(ctx, resetPoll) != nil {
+			return
+		}
+	}
 }
 
 // purgeStoreForReset purges the store, and gives up if that waits for one event for resetWait.
