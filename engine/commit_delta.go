@@ -33,7 +33,7 @@ type deltaEncoder struct {
 	copies arena.Arena
 	// omitted is the number of bytes that deltas have saved in the payload.
 	omitted       int
-	largeCopies   int    // the part of copies beyond maxBaseBytes, which writeMemory includes
+	largeCopies   int    // size of the copies that chargeLargeBase has admitted
 	inStaleSlot   bool   // the commit writes to a slot that has a stale key
 	base, encoded []byte // scratch space
 }

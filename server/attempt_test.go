@@ -117,6 +117,33 @@ func TestColdRangesAreReadWithoutLock(t *testing.T) {
 	})
 }
 
+// A blocking command holds no lock while it waits for the disk, and blocks if its list is gone by
+// then.
+func TestColdPopBlocksAfterItsListIsDeleted(t *testing.T) {
+	mainDrivers(t, func(t *testing.T, s setup) {
+		fixtures := attemptFixture("jobs", "list")
+		for i := range 200 { // these evict it from memory
+			fixtures = append(fixtures, attemptFixture(fmt.Sprint("other", i), "list")...)
+		}
+		srv, disk := startCold(t, s, "threads", fixtures...)
+		c, other := srv.dial(), srv.dial()
+		expect(t, other, "EXISTS jobs", ":1")
+		func() {
+			disk.hold.Lock()
+			defer disk.hold.Unlock()
+			sendLines(t, c, "BRPOP jobs 0")
+			poll.Until(t, "BRPOP reads", func() bool { return disk.reading.Load() > 0 })
+			expect(t, other, "DEL jobs", ":1")
+		}()
+		poll.Until(t, "BRPOP blocks", func() bool { return strings.Contains(do(t, other, "INFO clients"), "blocked_clients:1") })
+		expect(t, other, "RPUSH jobs a b", ":2")
+		if v, err := c.Receive(); err != nil || len(v.Elems) != 2 || v.Elems[1].Text != "b" {
+			t.Errorf("got %v, %v, want b", v, err)
+		}
+		expect(t, other, "LLEN jobs", ":1")
+	})
+}
+
 func TestRandomChoicesAreNotRepeated(t *testing.T) {
 	t.Parallel()
 	table := start(t, setup{}).o.Commands

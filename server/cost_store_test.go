@@ -155,20 +155,24 @@ func storeCostArgs(t *testing.T, c *wire.Conn, step string) []string {
 	return args
 }
 
-// Every command costs about the same beside a hundred times as many other keys. The test is not
-// parallel, because it counts the allocations of the process.
+// Every command costs about the same beside a hundred times as many other keys. A command that
+// touches no data may reject its generated request. The test is not parallel, because it counts the
+// allocations of the process.
 func TestCostIsIndependentOfOtherKeys(t *testing.T) {
 	seeds.SkipSequential(t)
 	var benches [2]*costBench
 	for i, scale := range costScales {
 		benches[i] = &costBench{fs: vfs.NewCrashableMem()}
-		t.Run("fill", func(t *testing.T) {
+		filled := t.Run("fill", func(t *testing.T) {
 			c := benches[i].start(t, benches[i].fs, setup{}).dial()
 			expect(t, c, "CONFIG SET maxmemory-clients 0", "+OK")
 			expect(t, c, "FT.CREATE idx PREFIX 2 doc: {k001}new SCHEMA tag TAG text TEXT vector VECTOR FLAT 6 TYPE FLOAT32 DIM 2 DISTANCE_METRIC L2", "+OK")
 			others := costCase{name: storeCostKey.name, size: storeCostKey.size * scale}
 			others.eval(t, c, 1, otherKeys)
 		})
+		if !filled {
+			return
+		}
 	}
 	control := &storeProbe{cmd: &command.Command{}, steps: []string{"KEYS *missing"}}
 	probes := append(storeProbes(t), control)

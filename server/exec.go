@@ -247,6 +247,9 @@ func (x *executor) putBack(c *conn, v verdict) verdict {
 			c.ShrinkOutput()
 		}
 	}
+	if v == blocked { // another client may complete the request
+		c.endAttempts()
+	}
 	if x.collided {
 		return x.afterCollision(c)
 	}

@@ -36,7 +36,8 @@ const (
 )
 
 // Block blocks the connection without replying. Inside a transaction, where commands do not block,
-// it returns false, and the handler replies as if the timeout had expired.
+// it returns false, and the handler replies as if the timeout had expired. It also returns false
+// if the command will be rolled back, because a rollback does not remove a waiter.
 func (c *Ctx) Block(block clients.Block) bool {
 	switch {
 	case c.nested, c.saveChanges() != nil, c.Txn.Interrupted():

@@ -21,8 +21,8 @@ func EveryNth(args [][]byte, n int) [][]byte {
 }
 
 // Interruptible reports whether a command may be rolled back at a disk read and run again. That
-// suits commands whose only effects are writes and a reply, and that need the same few reads each
-// time. Repeating a random choice would favour the elements that are in memory.
+// suits commands whose only effects are writes and a reply or Ctx.Block, and that need the same few
+// reads each time. Repeating a random choice would favour the elements that are in memory.
 func (c *Command) Interruptible() bool {
 	switch c.Group {
 	case "string", "bitmap", "hash", "list", "set", "sorted-set", "geo", "stream":

@@ -106,7 +106,7 @@ func TestPackedSetMatchesModel(t *testing.T) {
 		writes int64
 	}
 	rng, never := rand.New(rand.NewPCG(seeds.Next(t), 0)), func(*Op) bool { return false }
-	for range 10 {
+	for range seeds.Cases(4) {
 		m, stack := packModel{want: map[string]string{}}, []savepoint{{want: map[string]string{}}}
 		for step := range 200 {
 			top := stack[len(stack)-1]
