@@ -183,14 +183,12 @@ func TestUnreadableRecordsLeaveNoSubKeys(t *testing.T) {
 	s = openTest(t, "d", bt.o)
 	bt.replaceUnreadable(s, []string{"{k}first", "{k}second"})
 	inTxn(t, s, key("k").Slot, func(tx *Txn) error { return tx.Put(key("{k}rewritten"), kept.Header, nil) })
-	_, err := s.Reclaim(t.Context(), ReclaimOptions{}, nil)
-	noError(t, errors.Join(err, s.Flush(t.Context())))
+	poll.Until(t, "only the intact and rewritten keys have sub-keys", func() bool {
+		subs := storedSlot(t, s, key("k").Slot)
+		maps.DeleteFunc(subs, func(stored, _ string) bool { return stored[2] != byte(keys.KindSub) })
+		return len(subs) == 3
+	})
 	checkStore(t, s)
-	subs := storedSlot(t, s, key("k").Slot)
-	maps.DeleteFunc(subs, func(stored, _ string) bool { return stored[2] != byte(keys.KindSub) })
-	if len(subs) != 3 {
-		t.Errorf("got the sub-keys %q, want those of the intact and rewritten keys", subs)
-	}
 }
 
 // TestCorruptBlob checks that only reads of corrupt values fail, and that overwriting or deleting
