@@ -36,7 +36,7 @@ func (l *loop) commitAndReply() {
 		l.dirty = l.dirty[:0]
 	}
 	if parkUntil > l.x.stable {
-		l.x.store.OnStable(parkUntil, l.onStable)
+		l.x.store.Log().OnStableFor(parkUntil, unstable, l.onStable)
 	}
 	if parkUntil > 0 {
 		l.watchAcks()

@@ -99,7 +99,8 @@
 // accumulated in a single call. The log runs three goroutines:
 //
 //   - The syncer syncs the log and retries failed operations. Under Always it syncs in a loop while
-//     there are waiters, so that one sync serves all of them; under EverySec it syncs on a timer.
+//     there are waiters, so that one sync serves all of them (see also gather.go); under EverySec
+//     it syncs on a timer.
 //   - The preallocator creates the next segment in advance.
 //   - The notifier runs callbacks.
 //

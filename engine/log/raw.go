@@ -107,7 +107,7 @@ func (r *RawReader) Close() error {
 // OnWritten calls fn once, on one of the log's goroutines: with nil when Written reaches off, or
 // with an error if the log fails permanently or is closed first. fn must not block.
 func (l *Log) OnWritten(off uint64, fn func(error)) {
-	if !l.followers.add(off, fn) {
+	if !l.followers.add(waiter{off: off, fn: fn}) {
 		go fn(ErrClosed)
 		return
 	}

@@ -164,8 +164,12 @@ func (l *Log) syncIsSlow() bool {
 
 // OnStable calls fn once, on one of the log's goroutines: with nil when Stable reaches off, or with
 // an error if the log fails permanently or is closed first. fn must not block.
-func (l *Log) OnStable(off uint64, fn func(error)) {
-	if !l.waiters.add(off, fn) {
+func (l *Log) OnStable(off uint64, fn func(error)) { l.OnStableFor(off, 0, fn) }
+
+// OnStableFor is like OnStable, on behalf of clients that may write again once fn has been called.
+// For the server.
+func (l *Log) OnStableFor(off uint64, clients int, fn func(error)) {
+	if !l.waiters.add(waiter{off, clients, fn}) {
 		go fn(ErrClosed)
 		return
 	}
@@ -187,7 +191,7 @@ func (l *Log) WaitStable(ctx context.Context, off uint64) error {
 		return err
 	}
 	done := make(chan error, 1)
-	l.OnStable(off, func(err error) { done <- err })
+	l.OnStableFor(off, 1, func(err error) { done <- err })
 	select {
 	case err := <-done:
 		return err
@@ -202,6 +206,7 @@ func (l *Log) runSyncer() {
 	tick := time.NewTicker(l.o.SyncInterval)
 	defer tick.Stop()
 	var progress syncProgress
+	var group gathering
 	for ticks := 0; ; {
 		ticked := false
 		select {
@@ -216,8 +221,10 @@ func (l *Log) runSyncer() {
 			l.retry()
 		}
 		if l.syncNeeded(ticked) {
+			l.gather(&group)
 			// Errors are recorded in Err, and the notifier reports them to the waiters.
 			if err := l.sync(); err == nil {
+				l.expect(&group)
 				l.callWaiters()
 			}
 		}
@@ -332,18 +339,19 @@ type waiters struct {
 }
 
 type waiter struct {
-	off uint64
-	fn  func(error)
+	off     uint64
+	clients int // see OnStableFor
+	fn      func(error)
 }
 
 // add registers a callback. It returns false if w is closed.
-func (w *waiters) add(off uint64, fn func(error)) bool {
+func (w *waiters) add(it waiter) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.closed {
 		return false
 	}
-	w.list = append(w.list, waiter{off, fn})
+	w.list = append(w.list, it)
 	w.count.Store(int64(len(w.list)))
 	return true
 }
