@@ -92,7 +92,7 @@ func (c *keysDeleteCmd) Run(out *output, access *accessFlags) error {
 
 func (c *keysDeleteCmd) plan(ctx context.Context, out *output, client *keytool.Client) (keysDeletePlan, error) {
 	u, err := client.Usage(ctx, keytool.UsageOptions{
-		DB: c.DB, Match: c.Match, Rate: c.ScanRate, Depth: 1, Deletable: true, TotalOnly: true,
+		DB: c.DB, Match: c.Match, Rate: c.ScanRate, Depth: 1, Deletable: true,
 	})
 	if err != nil {
 		return keysDeletePlan{}, err

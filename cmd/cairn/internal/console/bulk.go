@@ -19,7 +19,7 @@ import (
 // describeMatches returns the part of a plan that lists the keys which match a pattern. none is
 // set only if it is certain that no key matches.
 func (c *Console) describeMatches(ctx context.Context, s *session, want jobRequest, pattern string) (text string, none bool, err error) {
-	u, err := c.measure(ctx, s, keytool.UsageOptions{DB: want.DB, Match: pattern, Deletable: want.Kind == "delete", TotalOnly: true})
+	u, err := c.measure(ctx, s, keytool.UsageOptions{DB: want.DB, Match: pattern, Deletable: want.Kind == "delete"})
 	if err != nil {
 		return "", false, err
 	}

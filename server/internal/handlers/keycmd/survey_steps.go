@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/cairndb/cairn/engine"
+	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/engine/rdb"
 	"github.com/cairndb/cairn/engine/types"
 	"github.com/cairndb/cairn/server/command"
@@ -208,7 +209,8 @@ func (s *step) groupOf(name []byte) []byte {
 
 // surveyUsage implements CAIRN.KEYS USAGE. The fields small and large-bytes cover all examined keys,
 // so that the client can compare them with a slot's counters. The others cover the selected keys. A
-// large key's extra element is its group.
+// large key's extra element is its group. A step over several slots is not part of a sample, so it
+// may skip the keys that lack the prefix.
 func surveyUsage(c *command.Ctx) {
 	s, ok := parseStep(c, "prefix", "separator", "depth", "largeonly")
 	if !ok {
@@ -224,6 +226,11 @@ func surveyUsage(c *command.Ctx) {
 	}
 	groups := map[string]*keySum{}
 	s.Need = engine.NeedSize
+	if slot, _ := keys.ParseCursor(s.From); s.To > keys.Cursor(slot+1, 0) {
+		if s.Prefix = string(s.prefix); s.pattern != nil && len(s.pattern.LiteralPrefix()) > len(s.prefix) {
+			s.Prefix = s.pattern.LiteralPrefix()
+		}
+	}
 	ok = s.run(nil, func(k *engine.SurveyedKey) {
 		isLarge := k.Bytes >= largeKeyBytes
 		if isLarge {

@@ -7,10 +7,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/node/sim"
 	"github.com/cairndb/cairn/server/wire"
+	"github.com/cairndb/cairn/tools/poll"
 )
 
 // standalone is a simulated node with a connection as the default user.
@@ -177,21 +177,21 @@ func TestSampleOfSkewedData(t *testing.T) {
 	})
 }
 
-func TestTotalOfAPrefixIsExactInALargeDatabase(t *testing.T) {
+func TestUsageOfAPrefixIsExactInALargeDatabase(t *testing.T) {
 	sim.Run(t, func(t *testing.T, s *sim.Sim) {
 		n := startStandalone(t, s)
 		n.fill("other:%d", 9000, 10)
 		n.fill("tenant:%d", 30, 10)
 		c := n.open("+@all ~*")
 		c.exactKeys = 0
-		for deadline := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) {
-			u := n.usage(c, UsageOptions{Match: "tenant:*", TotalOnly: true})
-			if !u.Exact || u.Root.Keys != 30 || len(u.Examples) != maxExamples || time.Now().After(deadline) {
-				t.Fatalf("got %+v, with the root %+v", u, u.Root)
-			}
-			if u.Examined == 30 { // the node has built its index
-				return
-			}
+		for _, o := range []UsageOptions{{Prefix: "tenant:"}, {Match: "tenant:*"}, {Prefix: "t", Match: "tenant:*"}} {
+			poll.Until(t, "the node uses its index", func() bool {
+				u := n.usage(c, o)
+				if !u.Exact || u.Root.Keys != 30 || len(u.Examples) != maxExamples {
+					t.Fatalf("got %+v, with the root %+v", u, u.Root)
+				}
+				return u.Examined == 30
+			})
 		}
 	})
 }

@@ -31,12 +31,10 @@ type UsageOptions struct {
 	Depth int
 	// Top limits the children that are listed for a prefix. The default is 10.
 	Top int
-	// Exact examines every key. Small data sets are examined completely in any case.
+	// Exact examines every key. Small data sets and prefixes are examined completely in any case.
 	Exact bool
 	// Deletable counts the keys that the user may delete, instead of those that the user may read.
 	Deletable bool
-	// TotalOnly permits a result without children and largest keys. Prefix must be empty.
-	TotalOnly bool
 }
 
 // Usage is the size of a database by prefix.
@@ -103,8 +101,8 @@ func parseGroup(v wire.Value) group {
 // survey is the state of Usage.
 type survey struct {
 	walker *walker
-	// mustList is set if addListed may examine any number of keys.
-	mustList bool
+	// mustFinish is set if addExact may examine any number of keys.
+	mustFinish bool
 
 	mu     sync.Mutex
 	result Usage
@@ -121,28 +119,24 @@ func (c *Client) Usage(ctx context.Context, o UsageOptions) (*Usage, error) {
 	slots := slotsOf(o.Match, Escape(o.Prefix)+"*")
 	size := n.within(slots)
 	exact := o.Exact || c.isSmall(size)
-	// USAGE examines every key, whereas SCAN can skip those that lack the pattern's prefix.
-	if o.TotalOnly && glob.LiteralPrefix(o.Match) != "" {
-		s := c.newSurvey(o, n, "SCAN")
-		s.mustList, s.walker.total = exact, size.keys
-		if err := s.walker.walk(ctx, slots, s.addListed); !errors.Is(err, errTooManyToList) {
+	if exact || o.Prefix != "" || glob.LiteralPrefix(o.Match) != "" { // nodes can skip to a prefix
+		s := c.newSurvey(o, n)
+		s.mustFinish, s.walker.total = exact, size.keys
+		if err := s.walker.walk(ctx, slots, s.addExact); !errors.Is(err, errTooManyKeys) {
 			return s.finish(o, true, err)
 		}
 	}
-	s := c.newSurvey(o, n, "USAGE", "PREFIX", o.Prefix, "SEPARATOR", o.Separator, "DEPTH", strconv.Itoa(o.Depth))
-	if !exact {
-		return s.finish(o, false, s.sample(ctx, planSample(n.slots, slots)))
-	}
-	s.walker.total = size.keys
-	return s.finish(o, true, s.walker.walk(ctx, slots, s.addExact))
+	s := c.newSurvey(o, n)
+	return s.finish(o, false, s.sample(ctx, planSample(n.slots, slots)))
 }
 
-func (c *Client) newSurvey(o UsageOptions, n keyspaceStats, subcommand string, options ...string) *survey {
+func (c *Client) newSurvey(o UsageOptions, n keyspaceStats) *survey {
+	options := []string{"PREFIX", o.Prefix, "SEPARATOR", o.Separator, "DEPTH", strconv.Itoa(o.Depth)}
 	if o.Deletable {
 		options = append(options, "DELETABLE")
 	}
 	return &survey{
-		walker: c.newWalker(o.Selection, subcommand, options...), tree: newTree(o.Separator), result: Usage{DB: o.DB, TotalKeys: n.keys},
+		walker: c.newWalker(o.Selection, "USAGE", options...), tree: newTree(o.Separator), result: Usage{DB: o.DB, TotalKeys: n.keys},
 	}
 }
 
@@ -164,30 +158,10 @@ func (c *Client) isSmall(size slotSize) bool {
 // exactWeight is the weight of a key that stands only for itself.
 var exactWeight = weight{keys: 1, bytes: 1, expansion: 1, replicate: certain}
 
-// maxListed is the number of examined keys beyond which a sample is faster than a listing.
-const maxListed = 100_000
+// maxExamined is the number of examined keys beyond which a sample is faster than an exact scan.
+const maxExamined = 100_000
 
-var errTooManyToList = errors.New("too many keys to list")
-
-// addListed adds the keys of a step of SCAN to the root.
-func (s *survey) addListed(_ context.Context, _ span, replies []reply) error {
-	found, denied := batches(replies)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.result.Denied += denied
-	for _, b := range found {
-		for _, k := range b.Keys {
-			s.tree.add(groupOf(k, ""), exactWeight)
-			s.addExample(k)
-		}
-	}
-	s.walker.mu.Lock()
-	defer s.walker.mu.Unlock()
-	if s.walker.examined > maxListed && !s.mustList {
-		return errTooManyToList
-	}
-	return nil
-}
+var errTooManyKeys = errors.New("too many keys for an exact scan")
 
 func (s *survey) addExample(k Key) {
 	if u := &s.result; len(u.Examples) < maxExamples {
@@ -203,6 +177,11 @@ func (s *survey) addExact(_ context.Context, _ span, replies []reply) error {
 			s.tree.add(g, exactWeight)
 		}
 		s.mu.Unlock()
+	}
+	s.walker.mu.Lock()
+	defer s.walker.mu.Unlock()
+	if s.walker.examined > maxExamined && !s.mustFinish {
+		return errTooManyKeys
 	}
 	return nil
 }
