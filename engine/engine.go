@@ -43,9 +43,9 @@
 // (lookup.go) and sub-keys (sub.go), and commits its writes as one log record (commit.go). Large
 // values are written in parts (parts.go, bulk.go). A point read checks memory first and then the
 // disk (reads.go, fetch.go); an iteration merges both (scan.go, subiter.go), and one for a prefix
-// uses an index of names (scan_prefix.go, names.go). Records from another
-// node are applied by replica*.go, and slots are transferred by slot*.go. format.go raises the data
-// format when a key needs it. metadata.go stores the function libraries and the search catalog, and
+// uses an index of names (scan_prefix.go, scan_past.go, names.go). Records from another node are
+// applied by replica*.go, and slots are transferred by slot*.go. format.go raises the data format
+// when a key needs it. metadata.go stores the function libraries and the search catalog, and
 // indexer.go and observer.go serve search. offline.go and build.go work on a store that is not
 // open. meter.go, fold.go, pack.go, spill.go and removal.go bound the memory of a transaction.
 // purge*.go erase deleted data from the files.

@@ -108,6 +108,11 @@ func (p *PendingSnapshot) Advance() (engine.Offset, error) {
 	return at, nil
 }
 
+// PrefixCursors is engine.Store.PrefixCursorsAt for the snapshot's offset. It must precede Open.
+func (p *PendingSnapshot) PrefixCursors(db int, prefix string) (cursors []uint64, ok bool) {
+	return p.s.PrefixCursorsAt(db, prefix, p.at)
+}
+
 // checkLog fails if replication has discarded writes that the snapshot includes.
 func (p *PendingSnapshot) checkLog() error {
 	link, err := p.s.Log().LinkAt(p.at)

@@ -72,6 +72,9 @@ type snapshotExport struct {
 type exportedDB struct {
 	number  int
 	allowed func(key []byte) bool
+	// If located is set, only these scan cursors can have matching keys.
+	cursors []uint64
+	located bool
 }
 
 func snapshot(c *command.Ctx) {
@@ -114,7 +117,7 @@ func (x *snapshotExport) selectDatabases(c *command.Ctx) bool {
 			allowed, refusal = c.KeyFilterIn(db, "dump", false)
 		}
 		if refusal == "" {
-			x.databases = append(x.databases, exportedDB{db, allowed})
+			x.databases = append(x.databases, exportedDB{number: db, allowed: allowed})
 		} else if denial == "" {
 			denial = refusal
 		}

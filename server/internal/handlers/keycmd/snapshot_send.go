@@ -39,6 +39,7 @@ type snapshotSender struct {
 	*snapshotExport
 	ctx               context.Context
 	store             *engine.Store
+	txn               *engine.Txn
 	keyRate, byteRate *throttle.Throttle
 	payload           []byte // the part that has not been sent
 	denied            int64
@@ -48,13 +49,18 @@ type snapshotSender struct {
 }
 
 func (x *snapshotExport) send(ctx context.Context, pending *rdb.PendingSnapshot) (err error) {
+	for i := range x.databases {
+		if db := &x.databases[i]; x.slot < 0 {
+			db.cursors, db.located = pending.PrefixCursors(db.number, x.pattern.LiteralPrefix())
+		}
+	}
 	still, err := pending.Open(ctx)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, still.Close()) }()
 	s := &snapshotSender{
-		snapshotExport: x, ctx: ctx, store: still.Store,
+		snapshotExport: x, ctx: ctx, store: still.Store, txn: still.NewTxn(),
 		keyRate:  throttle.New(func() int64 { return x.rate }),
 		byteRate: throttle.New(func() int64 { return min(x.rate, 1) * snapshotByteRate }),
 	}
@@ -117,12 +123,25 @@ func (s *snapshotSender) slots(set *slotmap.Set) error {
 	return nil
 }
 
+// narrow returns the first part of a range that can have matching keys. It may be empty.
+func (db *exportedDB) narrow(r engine.SurveyRange) engine.SurveyRange {
+	if !db.located {
+		return r
+	}
+	if i, _ := slices.BinarySearch(db.cursors, r.From); i < len(db.cursors) && db.cursors[i] < r.To {
+		r.From, r.To, r.MaxKeys = db.cursors[i], db.cursors[i]+1, 1
+	} else {
+		r.From = r.To
+	}
+	return r
+}
+
 // step sends the keys at the start of a range, and returns the cursor at which to continue.
 func (s *snapshotSender) step(db exportedDB, r engine.SurveyRange) (next uint64, err error) {
-	t := s.store.NewTxn()
+	t := s.txn
 	var spread []engine.Key
 	var failed error
-	next, examined, err := t.SurveyMatching(r, s.pattern.Match, func(k *engine.SurveyedKey) {
+	next, examined, err := t.SurveyMatching(db.narrow(r), s.pattern.Match, func(k *engine.SurveyedKey) {
 		switch {
 		case failed != nil, k.Expired, keys.IsStaging(k.Name):
 		case !db.allowed(k.Name):

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -162,6 +163,39 @@ func TestSnapshotHasTheEmptyKey(t *testing.T) {
 	got, err := exportStrings(t, wire.Endpoint{Addr: n.Addr()}, Options{Match: "*"}, func() {})
 	if err != nil || got[""] != "value" {
 		t.Errorf("exported %q, %v", got, err)
+	}
+}
+
+// The snapshot of a small prefix has the keys of its mark, and reads no others. At this rate, each
+// frame covers about ten examined keys.
+func TestSnapshotOfAPrefixReadsOnlyItsKeys(t *testing.T) {
+	testnode.Parallel(t)
+	n := testnode.StartCairn(t)
+	mustCairn(t, setAll(10_000, "v")+"SET tenant:kept v\nSET tenant:deleted v\n", "load", n.Addr())
+	conn, err := wire.Dial(n.Addr())
+	check(t, err)
+	defer conn.Close()
+	_, err = conn.Must("CAIRN.KEYS", "SNAPSHOT", "tenant:*", "-1", "", "100")
+	check(t, errors.Join(err, conn.SendRaw("MARK\r\n"), conn.Flush()))
+	_, err = conn.Receive()
+	check(t, err)
+	do(t, n, "DEL", "tenant:deleted")
+	do(t, n, "SET", "tenant:later", "v")
+	check(t, errors.Join(conn.SendRaw("READ\r\n"), conn.Flush()))
+	var names []string
+	for frames := 1; ; frames++ {
+		v, err := conn.Receive()
+		if check(t, errors.Join(err, v.Err())); frames > 50 {
+			t.Fatal("the snapshot reads other keys")
+		}
+		if frame := v.Strings(); frame[0] == "key" {
+			names = append(names, frame[2])
+		} else if frame[0] == "end" {
+			break
+		}
+	}
+	if slices.Sort(names); !slices.Equal(names, []string{"tenant:deleted", "tenant:kept"}) {
+		t.Errorf("got %q", names)
 	}
 }
 
