@@ -2,6 +2,7 @@ package engine
 
 import (
 	"errors"
+	"maps"
 	"slices"
 
 	"github.com/cairndb/cairn/engine/internal/logrecord"
@@ -10,7 +11,8 @@ import (
 )
 
 // A checkpoint has no index of names, but the store that it came from can locate its keys. A key
-// that existed at a log offset either still exists, or a later record has deleted it.
+// that existed at a log offset is visible throughout a later scan, unless the log has changed it
+// since that offset, or its commit was not yet published.
 
 const (
 	// A lookup takes as long as a scan of lookupCost keys.
@@ -29,14 +31,17 @@ var errNotNarrow = errors.New("engine: a scan of all keys is needed")
 // a logical database had at a log offset. ok is false if it cannot find them faster than a scan of
 // all keys. The log from that offset must be held. For the server.
 func (s *Store) PrefixCursorsAt(db int, prefix string, at Offset) (cursors []uint64, ok bool) {
+	s.world.RLock() // an uncommitted SWAPDB has already changed the mapping
 	from, physical := min(at, s.Published()), s.DB(db)
+	s.world.RUnlock()
 	limit := int(min(s.DBCounts(physical).Keys/lookupCost, maxPastCursors))
 	if prefix == "" || limit == 0 {
 		return nil, false
 	}
+	found := map[uint64]bool{}
 	add := func(name []byte) {
 		if hasPrefix(name, prefix) {
-			cursors = append(cursors, keys.Cursor(keys.Slot(name), keys.Hash(name)))
+			found[keys.Cursor(keys.Slot(name), keys.Hash(name))] = true
 		}
 	}
 	t, examined := s.NewTxn(), 0
@@ -44,21 +49,20 @@ func (s *Store) PrefixCursorsAt(db int, prefix string, at Offset) (cursors []uin
 	r := SurveyRange{DB: physical, To: keys.CursorEnd, MaxKeys: 4096, MaxBytes: PartBytes, Need: NeedExistence, Prefix: prefix}
 	for r.From < r.To {
 		next, n, err := t.SurveyMatching(r, func(name []byte) bool { add(name); return false }, func(*SurveyedKey) {})
-		if r.From, examined = next, examined+n; err != nil || len(cursors) > limit || examined-len(cursors) > maxPastWaste {
+		if r.From, examined = next, examined+n; err != nil || len(found) > limit || examined-len(found) > maxPastWaste {
 			return nil, false
 		}
 	}
 	err := s.eachChangeSince(from, func(c logrecord.Change) error {
-		if c.Kind == logrecord.KeyChanged && c.DB == physical && c.Value == nil {
+		if c.Kind == logrecord.KeyChanged && c.DB == physical {
 			add(c.Name)
 		}
-		if len(cursors) > limit || c.Kind != logrecord.KeyChanged && c.Kind != logrecord.SubChanged {
+		if len(found) > limit || c.Kind != logrecord.KeyChanged && c.Kind != logrecord.SubChanged {
 			return errNotNarrow
 		}
 		return nil
 	})
-	slices.Sort(cursors)
-	return slices.Compact(cursors), err == nil
+	return slices.Sorted(maps.Keys(found)), err == nil
 }
 
 // eachChangeSince calls fn for the changes from an offset to the end of the log. It fails after a

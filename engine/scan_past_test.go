@@ -7,7 +7,31 @@ import (
 	"testing"
 
 	"github.com/cairndb/cairn/engine/keys"
+	wal "github.com/cairndb/cairn/engine/log"
 )
+
+// A key is in the log before it is in the index or the cache.
+func TestPrefixCursorsAtIncludeUnpublishedKeys(t *testing.T) {
+	t.Parallel()
+	s, _, _ := openPair(t)
+	putNumbered(t, s, "other", 1000)
+	tx, k := s.NewTxn(), key("tenant")
+	tx.Lock([]uint16{k.Slot}, true)
+	defer tx.Discard()
+	mustPut(t, tx, "tenant", "v", 0)
+	slots := []uint16{k.Slot}
+	noError(t, tx.encode(slots))
+	end, err := tx.sequence(wal.KindBatch, slots)
+	noError(t, err)
+	got, ok := s.PrefixCursorsAt(0, "tenant", end)
+	s.publishMu.RLock()
+	tx.publish(end, slots)
+	s.queue.finish(tx)
+	s.publishMu.RUnlock()
+	if !ok || !slices.Equal(got, []uint64{keys.Cursor(k.Slot, keys.Hash(k.Name))}) {
+		t.Errorf("got %v, %v", got, ok)
+	}
+}
 
 func TestPrefixCursorsAt(t *testing.T) {
 	t.Parallel()
@@ -31,6 +55,19 @@ func TestPrefixCursorsAt(t *testing.T) {
 	}
 	if _, ok := s.PrefixCursorsAt(0, "other", at); ok {
 		t.Error("a prefix with most of the keys was located")
+	}
+
+	tx, end := s.NewTxn(), s.End()
+	tx.LockWorld()
+	noError(t, tx.SwapDB(0, 1))
+	located := make(chan []uint64)
+	go func() {
+		got, _ := s.PrefixCursorsAt(0, "tenant", at)
+		located <- got
+	}()
+	tx.Discard()
+	if got := <-located; !slices.Equal(got, want) || s.End() != end {
+		t.Errorf("during a SWAPDB that is rolled back: got %v, want %v", got, want)
 	}
 	for name, flush := range map[string]func(*Txn) error{
 		"FLUSHALL": (*Txn).FlushAll,
