@@ -16,7 +16,8 @@ const (
 
 // gathering is the syncer's expectation for its next sync.
 type gathering struct {
-	until time.Time
+	until  time.Time
+	synced uint64 // another goroutine's sync voids the expectation
 	// released clients were served by the last sync, and kept ones were already waiting for the next.
 	released, kept int64
 	skip, backoff  int // in syncs
@@ -29,18 +30,19 @@ func (l *Log) expect(g *gathering) {
 		g.skip--
 	} else if took > maxInlineSync && l.Policy() == Always {
 		g.until = time.Now().Add(min(took*3/4, maxGatherWait))
-		g.released, g.kept = l.waiters.clientsAround(l.synced.Load())
+		g.synced = l.synced.Load()
+		g.released, g.kept = l.waiters.clientsAround(g.synced)
 	}
 }
 
 // gather waits until most of the released clients are waiting again, or until that is overdue.
 func (l *Log) gather(g *gathering) {
 	returned := func() int64 {
-		_, waiting := l.waiters.clientsAround(l.synced.Load())
+		_, waiting := l.waiters.clientsAround(g.synced)
 		return waiting - g.kept
 	}
 	wait, enough := time.Until(g.until), g.released-g.released/8
-	if wait <= 0 || returned() >= enough {
+	if wait <= 0 || enough == 0 || l.synced.Load() != g.synced || returned() >= enough {
 		return
 	}
 	timer := time.NewTimer(wait)
