@@ -40,7 +40,7 @@ type step struct {
 	// The options of USAGE.
 	prefix, separator []byte
 	depth             int
-	largeOnly         bool
+	largeOnly, skip   bool
 
 	allowed func(key []byte) bool
 
@@ -95,6 +95,8 @@ func (s *step) setFlag(name string) bool {
 		s.payloads = true
 	case "largeonly":
 		s.largeOnly = true
+	case "skip":
+		s.skip = true
 	default:
 		return false
 	}

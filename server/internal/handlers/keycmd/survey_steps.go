@@ -8,7 +8,6 @@ import (
 	"slices"
 
 	"github.com/cairndb/cairn/engine"
-	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/engine/rdb"
 	"github.com/cairndb/cairn/engine/types"
 	"github.com/cairndb/cairn/server/command"
@@ -53,7 +52,7 @@ var surveyCommands = []*command.Command{{
 			Group: "generic", Since: "1.0.0", Complexity: "O(N) where N is the count", Categories: []string{"keyspace"},
 			Summary: "Returns the count and size of the keys between two SCAN cursors, grouped by prefix.",
 			Args: stepArgs(arg.String("prefix").After("PREFIX").Opt(), arg.String("separator").After("SEPARATOR").Opt(),
-				arg.Integer("depth").After("DEPTH").Opt(), arg.Token("largeonly", "LARGEONLY").Opt()),
+				arg.Integer("depth").After("DEPTH").Opt(), arg.Token("largeonly", "LARGEONLY").Opt(), arg.Token("skip", "SKIP").Opt()),
 			Tips: []string{"nondeterministic_output"},
 		},
 	},
@@ -209,10 +208,10 @@ func (s *step) groupOf(name []byte) []byte {
 
 // surveyUsage implements CAIRN.KEYS USAGE. The fields small and large-bytes cover all examined keys,
 // so that the client can compare them with a slot's counters. The others cover the selected keys. A
-// large key's extra element is its group. A step over several slots is not part of a sample, so it
-// may skip the keys that lack the prefix.
+// large key's extra element is its group. With SKIP, the other keys need not be examined, and the
+// fields small and large-bytes are meaningless.
 func surveyUsage(c *command.Ctx) {
-	s, ok := parseStep(c, "prefix", "separator", "depth", "largeonly")
+	s, ok := parseStep(c, "prefix", "separator", "depth", "largeonly", "skip")
 	if !ok {
 		return
 	}
@@ -226,12 +225,17 @@ func surveyUsage(c *command.Ctx) {
 	}
 	groups := map[string]*keySum{}
 	s.Need = engine.NeedSize
-	if slot, _ := keys.ParseCursor(s.From); s.To > keys.Cursor(slot+1, 0) {
-		if s.Prefix = string(s.prefix); s.pattern != nil && len(s.pattern.LiteralPrefix()) > len(s.prefix) {
+	var match func(name []byte) bool
+	if s.skip {
+		s.Prefix, s.Background = string(s.prefix), s.deletable
+		if s.pattern != nil && len(s.pattern.LiteralPrefix()) > len(s.prefix) {
 			s.Prefix = s.pattern.LiteralPrefix()
 		}
+		match = func(name []byte) bool {
+			return bytes.HasPrefix(name, s.prefix) && (s.pattern == nil || s.pattern.Match(name))
+		}
 	}
-	ok = s.run(nil, func(k *engine.SurveyedKey) {
+	ok = s.run(match, func(k *engine.SurveyedKey) {
 		isLarge := k.Bytes >= largeKeyBytes
 		if isLarge {
 			largeBytes += k.Bytes

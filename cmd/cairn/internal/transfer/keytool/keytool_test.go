@@ -182,9 +182,11 @@ func TestUsageOfAPrefixIsExactInALargeDatabase(t *testing.T) {
 		n := startStandalone(t, s)
 		n.fill("other:%d", 9000, 10)
 		n.fill("tenant:%d", 30, 10)
+		n.fill("{tag}other:%d", 5000, 10)
+		n.fill("{tag}tenant:%d", 30, 10)
 		c := n.open("+@all ~*")
 		c.exactKeys = 0
-		for _, o := range []UsageOptions{{Prefix: "tenant:"}, {Match: "tenant:*"}, {Prefix: "t", Match: "tenant:*"}} {
+		for _, o := range []UsageOptions{{Prefix: "tenant:"}, {Match: "tenant:*"}, {Prefix: "t", Match: "tenant:*"}, {Prefix: "{tag}tenant:"}} {
 			poll.Until(t, "the node uses its index", func() bool {
 				u := n.usage(c, o)
 				if !u.Exact || u.Root.Keys != 30 || len(u.Examples) != maxExamples {

@@ -205,7 +205,7 @@ func (w *walker) account(ctx context.Context, covered span, replies []reply) err
 // mu must be held.
 func (w *walker) passed() int64 {
 	n := w.examined
-	if (w.Match != "" || w.subcommand == "USAGE") && w.cursors > 0 {
+	if (w.Match != "" || slices.Contains(w.options, "SKIP")) && w.cursors > 0 {
 		n = max(n, int64(float64(w.total)*float64(w.covered)/float64(w.cursors)))
 	}
 	return min(n, w.total)

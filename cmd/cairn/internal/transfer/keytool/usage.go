@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/cairndb/cairn/server/glob"
+	"github.com/cairndb/cairn/server/resp"
 	"github.com/cairndb/cairn/server/wire"
 )
 
@@ -119,19 +120,24 @@ func (c *Client) Usage(ctx context.Context, o UsageOptions) (*Usage, error) {
 	slots := slotsOf(o.Match, Escape(o.Prefix)+"*")
 	size := n.within(slots)
 	exact := o.Exact || c.isSmall(size)
-	if exact || o.Prefix != "" || glob.LiteralPrefix(o.Match) != "" { // nodes can skip to a prefix
-		s := c.newSurvey(o, n)
+	if o.Prefix != "" || glob.LiteralPrefix(o.Match) != "" {
+		s := c.newSurvey(o, n, "SKIP")
 		s.mustFinish, s.walker.total = exact, size.keys
-		if err := s.walker.walk(ctx, slots, s.addExact); !errors.Is(err, errTooManyKeys) {
+		// A node of 1.0.0-rc.1 lacks the option.
+		if err := s.walker.walk(ctx, slots, s.addExact); !errors.Is(err, errTooManyKeys) && !errors.Is(err, wire.ReplyError(resp.ErrSyntax)) {
 			return s.finish(o, true, err)
 		}
 	}
 	s := c.newSurvey(o, n)
-	return s.finish(o, false, s.sample(ctx, planSample(n.slots, slots)))
+	if !exact {
+		return s.finish(o, false, s.sample(ctx, planSample(n.slots, slots)))
+	}
+	s.mustFinish, s.walker.total = true, size.keys
+	return s.finish(o, true, s.walker.walk(ctx, slots, s.addExact))
 }
 
-func (c *Client) newSurvey(o UsageOptions, n keyspaceStats) *survey {
-	options := []string{"PREFIX", o.Prefix, "SEPARATOR", o.Separator, "DEPTH", strconv.Itoa(o.Depth)}
+func (c *Client) newSurvey(o UsageOptions, n keyspaceStats, options ...string) *survey {
+	options = append(options, "PREFIX", o.Prefix, "SEPARATOR", o.Separator, "DEPTH", strconv.Itoa(o.Depth))
 	if o.Deletable {
 		options = append(options, "DELETABLE")
 	}
