@@ -77,6 +77,10 @@ func (h *HLL) Touch() error {
 }
 
 func (h *HLL) raise(index int, rank uint8) (changed bool, err error) {
+	if h.Dense() && denseGet(h.bytes[hllHeader:], index) >= rank {
+		return false, nil // the usual case, which needs no copy
+	}
+	h.writable()
 	h.bytes, changed, err = raise(h.bytes, index, rank, h.s.txn.Packing().HLLSparseBytes)
 	return changed, err
 }
@@ -84,8 +88,9 @@ func (h *HLL) raise(index int, rank uint8) (changed bool, err error) {
 // Add adds elements, creating the HyperLogLog if necessary, and reports whether it changed. A
 // change invalidates the cached cardinality.
 func (h *HLL) Add(elements [][]byte) (changed bool, err error) {
-	changed = !h.Exists()
-	h.writable()
+	if changed = !h.Exists(); changed {
+		h.writable()
+	}
 	for _, e := range elements {
 		raised, err := h.raise(hllRegisterFor(e))
 		if err != nil {
@@ -153,13 +158,16 @@ func (h *HLL) Merge(u *HLLUnion) (err error) {
 			return err
 		}
 	}
-	for i, rank := range u.max {
-		if rank == 0 {
+	for i := 0; i < hllRegisters && !h.Dense(); i++ {
+		if u.max[i] == 0 {
 			continue
 		}
-		if _, err := h.raise(i, rank); err != nil {
+		if _, err := h.raise(i, u.max[i]); err != nil {
 			return err
 		}
+	}
+	if h.Dense() {
+		u.max.raiseDense(h.bytes)
 	}
 	h.bytes[hllCardAt+7] |= hllStaleBit
 	return h.store()

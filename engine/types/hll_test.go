@@ -142,3 +142,33 @@ func FuzzSketch(f *testing.F) {
 		}
 	})
 }
+
+// TestDenseUnion compares the operations on eight registers at a time with those on one.
+func TestDenseUnion(t *testing.T) {
+	t.Parallel()
+	rng := rand.New(rand.NewPCG(1, 2))
+	var got, want hllMax
+	merged, _ := denseSketch(newSketch())
+	for range 3 {
+		b, _ := denseSketch(newSketch())
+		for i := range want {
+			v := uint8(rng.IntN(hllRegisterMax + 1))
+			denseSet(b[hllHeader:], i, v)
+			want[i] = max(want[i], v)
+		}
+		var one hllMax
+		if err := errors.Join(got.union(b), one.union(b)); err != nil || got != want {
+			t.Fatalf("the union is wrong: %v", err)
+		}
+		one.raiseDense(merged)
+		var counts hllHistogram
+		for i, v := range want {
+			if counts[v]++; denseGet(merged[hllHeader:], i) != v {
+				t.Fatalf("register %d is %d after a merge, want %d", i, denseGet(merged[hllHeader:], i), v)
+			}
+		}
+		if got.histogram() != counts {
+			t.Fatalf("got the histogram %v, want %v", got.histogram(), counts)
+		}
+	}
+}

@@ -1,6 +1,7 @@
 package types
 
 import (
+	"encoding/binary"
 	"math"
 	"math/bits"
 	"slices"
@@ -265,23 +266,58 @@ func (m *hllMax) union(b []byte) error {
 			}
 		})
 	}
-	regs := b[hllHeader:]
-	for i := 0; i < hllRegisters; i += 4 { // three bytes hold four registers
-		v := uint32(regs[0]) | uint32(regs[1])<<8 | uint32(regs[2])<<16
-		for j := range 4 {
-			m[i+j] = max(m[i+j], uint8(v>>(6*j))&hllRegisterMax)
-		}
-		regs = regs[3:]
+	for i := 0; i < hllRegisters; i += 8 {
+		into := m[i : i+8]
+		binary.LittleEndian.PutUint64(into, maxBytes(binary.LittleEndian.Uint64(into), denseEight(b, i)))
 	}
 	return nil
+}
+
+// raiseDense merges m into a dense sketch.
+func (m *hllMax) raiseDense(b []byte) {
+	for i := 0; i < hllRegisters; i += 8 {
+		old := denseEight(b, i)
+		for raised := old ^ maxBytes(old, binary.LittleEndian.Uint64(m[i:])); raised != 0; {
+			j := bits.TrailingZeros64(raised) / 8
+			denseSet(b[hllHeader:], i+j, m[i+j])
+			raised &^= 0xff << (8 * j)
+		}
+	}
+}
+
+// denseEight returns the registers i to i+7 of a dense sketch, one in each byte, starting with the
+// lowest. i must be a multiple of 8.
+func denseEight(b []byte, i int) uint64 {
+	// The registers take six bytes. Load the two before them as well, which always exist.
+	v := binary.LittleEndian.Uint64(b[hllHeader-2+i/8*6:]) >> 16
+	v = v&0xffffff | v>>24<<32
+	v = v&0x00000fff_00000fff | v&0x00fff000_00fff000<<4
+	return v&0x003f003f_003f003f | v&0x0fc00fc0_0fc00fc0<<2
+}
+
+// maxBytes returns the maximum of each pair of bytes, which must be below 128.
+func maxBytes(a, b uint64) uint64 {
+	const topBits = 0x80808080_80808080
+	fromA := ((a | topBits) - b) & topBits >> 7 * 0xff
+	return a&fromA | b&^fromA
 }
 
 // hllHistogram counts the registers that have each value.
 type hllHistogram [hllRegisterMax + 1]int
 
 func (m *hllMax) histogram() (h hllHistogram) {
-	for _, v := range m {
-		h[v]++
+	// Adjacent registers often have the same value. With one set of counters, each increment
+	// would wait for the previous one.
+	var parts [4][hllRegisterMax + 1]uint16
+	for i := 0; i < hllRegisters; i += len(parts) {
+		regs := m[i : i+len(parts)]
+		parts[0][regs[0]&hllRegisterMax]++
+		parts[1][regs[1]&hllRegisterMax]++
+		parts[2][regs[2]&hllRegisterMax]++
+		parts[3][regs[3]&hllRegisterMax]++
+	}
+	for v := range h {
+		h[v] = int(parts[0][v] + parts[1][v] + parts[2][v] + parts[3][v])
 	}
 	return h
 }
