@@ -46,6 +46,9 @@ type Options struct {
 	// SpareBytes, if not nil, returns the memory that the process currently leaves to the page
 	// cache. It replaces BufferedBytes while it is greater.
 	SpareBytes func() int64
+	// OnCacheFreed, if not nil, is called after the block cache was emptied because reads made no
+	// use of it. Its memory is left to the page cache only once it is returned to the system.
+	OnCacheFreed func()
 	// DiskReads selects how a batch of reads is issued: auto, uring, aio, threads, or sync for one
 	// at a time.
 	DiskReads string
@@ -266,6 +269,7 @@ func (o *Options) lsmOptions(dir datadir.Dir, failure *storeerr.Failure) lsm.Opt
 		BufferedBytes: o.BufferedBytes,
 		SpareBytes:    o.SpareBytes,
 		OnIndexBytes:  o.OnIndexBytes,
+		OnCacheFreed:  o.OnCacheFreed,
 	}
 }
 

@@ -57,6 +57,7 @@ type Options struct {
 	BufferedBytes int64
 	SpareBytes    func() int64
 	OnIndexBytes  func(bytes int64)
+	OnCacheFreed  func()
 }
 
 // DB is an open Pebble instance. While its table set is in use, all writes must go through ApplyAt.
@@ -74,6 +75,7 @@ type DB struct {
 	flushed  chan struct{}
 	flatten  chan struct{} // see FlattenIfNeeded
 
+	idleCache idleCacheDetector // used by the table loader
 	eraser    erase.Eraser
 	scheduler atomic.Pointer[compaction.Scheduler]
 

@@ -197,6 +197,7 @@ func (d *DB) newTableSet() *tables.Set {
 		CacheBytes:    cacheBytes,
 		OnCacheUse:    func() { d.cache.Reserve(int(cacheBytes)) },
 		OnMemory:      d.o.OnIndexBytes,
+		OnReads:       d.emptyIdleCache,
 		OnError:       d.noteTableError,
 	})
 }

@@ -68,6 +68,9 @@ func (l *loader) awaitChange() {
 	for {
 		select {
 		case <-l.set.busy:
+			if onReads := l.set.o.OnReads; onReads != nil {
+				onReads(l.set.blockReads.Load())
+			}
 			const tolerance = 16
 			if change := l.pageCacheLimit() - l.bufferedLimit; max(change, -change) <= l.bufferedLimit/tolerance {
 				continue

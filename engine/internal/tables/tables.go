@@ -58,6 +58,9 @@ type Options struct {
 	MaxOpenFiles int
 	// OnMemory, if not nil, is called when the memory that filters and indexes take has changed.
 	OnMemory func(bytes int64)
+	// OnReads, if not nil, is called by Run from time to time while blocks are being read, with the
+	// total number of reads.
+	OnReads func(total uint64)
 	// OnError, if not nil, is called from any goroutine for each error in a file.
 	OnError func(path string, cause Cause, err error)
 }
@@ -69,7 +72,7 @@ type Set struct {
 	files *diskio.Limiter
 	// changed wakes Run.
 	changed chan struct{}
-	// busy makes Run check SpareBytes.
+	// busy makes Run call OnReads and check SpareBytes.
 	busy chan struct{}
 	// flushed is the largest sequence number in a finished flush.
 	flushed atomic.Uint64

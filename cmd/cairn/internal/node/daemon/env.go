@@ -37,6 +37,8 @@ type Env struct {
 	// SetHeapLimit, if set, receives the heap size that the node plans for, in bytes. It is called
 	// by New, and again whenever the store's filters and indexes change in size.
 	SetHeapLimit func(bytes int64)
+	// ReturnMemory, if set, is called when the node has freed a large part of its heap.
+	ReturnMemory func()
 }
 
 func (e Env) withDefaults() Env {

@@ -39,6 +39,7 @@ func StoreOptions(conf *config.Config, env Env) engine.Options {
 	o.Logger = env.Logger
 	heapLimit := planMemory(conf, machineMemory(), &o)
 	o.OnIndexBytes = func(bytes int64) { env.SetHeapLimit(heapLimit(bytes)) }
+	o.OnCacheFreed = env.ReturnMemory
 	return o
 }
 

@@ -102,7 +102,10 @@ func logsOnlyToStdout(conf *config.Config) bool {
 // or shutdown hangs.
 func runNode(o Options, parent *parent, log *logging.Log) error {
 	s := &supervisor{conf: o.Config, log: log, parent: parent, systemd: newNotifier(o.Config, log.Logger)}
-	d, err := daemon.New(o.Config, daemon.Env{Logger: log.Logger, Version: o.Version, Supervisor: s, SetHeapLimit: tuning.SetHeapLimit})
+	d, err := daemon.New(o.Config, daemon.Env{
+		Logger: log.Logger, Version: o.Version, Supervisor: s,
+		SetHeapLimit: tuning.SetHeapLimit, ReturnMemory: tuning.ReturnMemory,
+	})
 	if err != nil {
 		return err
 	}

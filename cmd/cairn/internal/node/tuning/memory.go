@@ -9,6 +9,8 @@ import (
 	"runtime/debug"
 	"runtime/metrics"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"github.com/KimMachineGun/automemlimit/memlimit"
 )
@@ -53,5 +55,21 @@ func SetHeapLimit(bytes int64) {
 	defer heapLimitMu.Unlock()
 	if os.Getenv("GOMEMLIMIT") == "" {
 		debug.SetMemoryLimit(bytes)
+	}
+}
+
+// returnInterval is the minimum time between the collections that ReturnMemory forces.
+const returnInterval = time.Minute
+
+var returnedRecently atomic.Bool
+
+// ReturnMemory starts to collect garbage and to return free memory to the system. A node that only
+// reads allocates so little that the runtime would take minutes to do so.
+func ReturnMemory() {
+	if !returnedRecently.Swap(true) {
+		go func() {
+			debug.FreeOSMemory()
+			time.AfterFunc(returnInterval, func() { returnedRecently.Store(false) })
+		}()
 	}
 }
