@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/cairndb/cairn/engine/internal/delta"
 	"github.com/cairndb/cairn/engine/internal/lsm"
 	"github.com/cairndb/cairn/engine/internal/tables"
 	"github.com/cairndb/cairn/engine/internal/writeset"
@@ -128,6 +129,23 @@ func (t *Txn) read(slot uint16, hash uint64, key []byte, skip keys.Skip) (value 
 		s.records.FillSummary(key, skipped, s.records.SavedRound(slot))
 	}
 	return value, skipped, err
+}
+
+// readNeighbour is like read, if the blocks of an earlier lookup determine the sub-key's value. They
+// are quicker to search than the record cache. A possible base of a delta is left to readOnce.
+func (t *Txn) readNeighbour(slot uint16, hash uint64, key []byte) (value []byte, known bool) {
+	if t.reader == nil {
+		return nil, false
+	}
+	found, status := t.reader.Neighbour(t.s.tables, key)
+	if status == tables.Unknown || len(found) >= delta.MinValue {
+		return nil, false
+	}
+	if t.s.reads.count(false); status == tables.Found {
+		value = t.arena.Copy(found)
+		t.fill(slot, hash, key, value, true)
+	}
+	return value, true
 }
 
 // fill caches the result of a read, if that is likely to pay off. For shared, see readTables.

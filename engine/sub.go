@@ -75,6 +75,9 @@ func (t *Txn) GetSubSkipping(slot uint16, id uint64, sub []byte, skip keys.Skip)
 	if hash == 0 {
 		hash = writeset.Hash(t.keyBuf)
 	}
+	if v, known := t.readNeighbour(slot, hash, t.keyBuf); known {
+		return v, skipped, v != nil, nil
+	}
 	if v, known := t.s.records.Get(&t.arena, hash, t.keyBuf); known {
 		t.s.reads.noteHit()
 		return v, skipped, v != nil, nil

@@ -212,7 +212,7 @@ func (t *Txn) invalidateLayers() {
 	if t.latestOK {
 		t.latest, t.latestOK = frozenID{}, false
 	}
-	t.accessed = t.accessed[:0]
+	t.accessed, t.clustered = t.accessed[:0], subtree.ValueID{}
 }
 
 // noteSteps records the steps that an iteration made in Pebble, and makes the collection

@@ -290,8 +290,11 @@ func (w *Iter) Value() ([]byte, error) {
 	case s.write() != nil:
 		return s.write().Val, nil
 	}
+	direct := s.store.Direct
 	v, err := s.store.Value()
-	s.found(w, err == nil) // the key may have moved to another buffer
+	if err != nil || s.store.Direct != direct { // the key has moved to another buffer
+		s.found(w, err == nil)
+	}
 	return v, err
 }
 

@@ -21,7 +21,7 @@ import (
 const (
 	dataHeaderLen = 4
 	// The columns of a data block with the default key schema.
-	columnKey, columnTrailer, columnValue, columnIsExternal = 0, 2, 4, 5
+	columnKey, columnTrailer, columnIsNewKey, columnValue, columnIsExternal = 0, 2, 3, 4, 5
 
 	blobIndexHeaderLen = 4
 	// The columns of a blob file's index block, and the one column of its value blocks.
@@ -212,6 +212,13 @@ func searchData(data, key []byte) (e entry, found bool) {
 		return e, false
 	}
 	return b.entry(row), true
+}
+
+// newKeys returns the rows of a data block whose keys differ from those before them.
+func newKeys(data []byte) colblk.Bitmap {
+	var columns colblk.BlockDecoder
+	columns.Init(data, dataHeaderLen)
+	return colblk.DecodeColumn(&columns, columnIsNewKey, columns.Rows(), colblk.DataTypeBool, colblk.DecodeBitmap)
 }
 
 // maxKeyLen returns the length of a data block's longest key, which is the block's custom header.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"math/bits"
+	"slices"
 	"sort"
 
 	"github.com/cockroachdb/pebble/v2/sstable/block"
@@ -72,15 +73,19 @@ func (l *Lookup) restart() Status {
 	if l.view.layout == nil || !searchable(l.key) {
 		return Unknown
 	}
-	if len(l.view.generations) > 0 {
-		hash := hashKey(l.key)
-		for _, g := range l.view.generations {
-			if g.covers(l.key, hash) {
-				return Unflushed
-			}
-		}
+	if l.view.mayBeUnflushed(l.key) {
+		return Unflushed
 	}
 	return l.search()
+}
+
+// mayBeUnflushed reports whether a memtable may have a write that affects key.
+func (v *view) mayBeUnflushed(key []byte) bool {
+	if len(v.generations) == 0 {
+		return false
+	}
+	hash := hashKey(key)
+	return slices.ContainsFunc(v.generations, func(g *generation) bool { return g.covers(key, hash) })
 }
 
 // Reset drops the lookup's references to its view, so that the view's memory can be freed.

@@ -53,6 +53,7 @@ type rangeCursor struct {
 	// The rows [first, end) of the block are within the bounds.
 	first, row, end int
 	key             colblk.PrefixBytesIter
+	newKeys         colblk.Bitmap
 	dataBlock
 }
 
@@ -176,16 +177,26 @@ func (it *Range) take(cursors []rangeCursor) error {
 	it.source = &cursors[0]
 	it.key, it.span = append(it.key[:0], it.source.key.Buf...), nil
 	for i := range cursors {
-		for c := &cursors[i]; it.span == nil || c.span != nil && bytes.Equal(c.key.Buf, it.key); it.Steps++ {
+		c := &cursors[i]
+		for more := true; it.span == nil || more && c.span != nil && bytes.Equal(c.key.Buf, it.key); it.Steps++ {
 			if it.span == nil || i == 0 && it.reverse { // a table lists the newest version first
 				it.entry, it.span = c.entry(c.row), c.span
 			}
+			more = c.keyMayRepeat(it.reverse)
 			if err := it.step(c); err != nil {
 				return err
 			}
 		}
 	}
 	return nil
+}
+
+// keyMayRepeat reports whether the cursor's next step may lead to another version of its key.
+func (c *rangeCursor) keyMayRepeat(reverse bool) bool {
+	if reverse {
+		return c.row == c.first || !c.newKeys.At(c.row)
+	}
+	return c.row+1 == c.end || !c.newKeys.At(c.row+1)
 }
 
 func (it *Range) step(c *rangeCursor) error {
@@ -267,6 +278,7 @@ func (it *Range) enterBlock(c *rangeCursor, h block.Handle, ok bool) (found bool
 			if c.row = c.first; it.reverse {
 				c.row = c.end - 1
 			}
+			c.newKeys = newKeys(b.data)
 			c.key.Init(maxKeyLen(b.data), nil)
 			c.keys.SetAt(&c.key, c.row)
 			return true, nil

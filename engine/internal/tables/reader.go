@@ -18,11 +18,12 @@ type Reader struct {
 	// Prepared is set by PrepareDeferred.
 	Prepared []DeferredRead
 
-	deferred [maxExtents]DeferredRead
-	decoder  Decoder
-	extents  [maxExtents]extent // most recently used first
-	waited   bool
-	blocked  time.Duration
+	deferred   [maxExtents]DeferredRead
+	decoder    Decoder
+	extents    [maxExtents]extent // most recently used first
+	neighbours neighbours
+	waited     bool
+	blocked    time.Duration
 }
 
 const (
@@ -44,6 +45,7 @@ func (r *Reader) Release() {
 		r.extents[i].file = nil
 	}
 	r.decoder.Reset()
+	r.neighbours.release()
 	r.Defer = false
 	r.TakeWait()
 	readers.Put(r)
@@ -128,6 +130,11 @@ func (r *Reader) fill(s *Set, i int, f *file, at byteRange) error {
 // valid until the Reader's next lookup. If neighbours is set, other sub-keys of a small collection
 // are about to be looked up.
 func (r *Reader) Finish(l *Lookup, neighbours bool) (status Status, read bool) {
+	if neighbours && isSub(l.key) {
+		if status, read = r.loadNeighbours(l); status != NeedsRead {
+			return status, read
+		}
+	}
 	for status = r.Advance(l); status == NeedsRead; read = true {
 		if !isSub(l.key) {
 			status = r.readRecord(l)

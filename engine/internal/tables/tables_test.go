@@ -44,7 +44,7 @@ type quietLogger struct{ pebble.Logger }
 func (quietLogger) Infof(string, ...any) {}
 
 // newTestDB returns a database whose Set has no loader.
-func newTestDB(t *testing.T, o Options, compression pebble.DBCompressionSettings) *testDB {
+func newTestDB(t *testing.T, o Options, compression pebble.DBCompressionSettings, adjust ...func(*pebble.Options)) *testDB {
 	d := &testDB{T: t, fs: vfs.NewMem(), model: map[string]string{}}
 	po := &pebble.Options{
 		FS: d.fs, DisableWAL: true, MemTableSize: 256 << 10,
@@ -68,6 +68,9 @@ func newTestDB(t *testing.T, o Options, compression pebble.DBCompressionSettings
 			RewriteMinimumAge: time.Nanosecond, TargetGarbageRatio: 0.1}
 	}
 	SetFormat(po)
+	for _, fn := range adjust {
+		fn(po)
+	}
 	po.EnsureDefaults()
 	d.options = po
 	o.FS, o.Dir, o.Reader = d.fs, "db", po.MakeReaderOptions()
@@ -79,8 +82,8 @@ func newTestDB(t *testing.T, o Options, compression pebble.DBCompressionSettings
 	return d
 }
 
-func openTestDB(t *testing.T, o Options, compression pebble.DBCompressionSettings) *testDB {
-	d := newTestDB(t, o, compression)
+func openTestDB(t *testing.T, o Options, compression pebble.DBCompressionSettings, adjust ...func(*pebble.Options)) *testDB {
+	d := newTestDB(t, o, compression, adjust...)
 	stop, stopped := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(stopped)
