@@ -36,7 +36,7 @@ func (d *testDB) writeNeighbours(rng *rand.Rand, from, to, ops int) {
 	d.must(d.set.Apply(d.db, b))
 }
 
-// checkNeighbours looks up all sub-keys of an id, and returns how many needed no search of the tables.
+// checkNeighbours looks up all sub-keys of an id, and returns how many the kept blocks determined.
 func (d *testDB) checkNeighbours(id int) (quick int) {
 	d.Helper()
 	for sub := range neighbourSubs {
