@@ -21,7 +21,7 @@ func (r *results) headline() string {
 			coldMillions, number(r.median(&cold, coldFiles, cairn).Value), coldMemoryMiB, number(r.median(&cold, coldGet, cairn).Value),
 			formatRatio(r.ratio(&cold, coldGet)), r.Peers[kvrocks], span(r.compare(&cold))) +
 		bullet("**Applications:** over %d workloads in %d MiB of memory, the ratio to Kvrocks ranges %s, with a geometric mean "+
-			"of %s. That excludes `prefix` (%s) and `ranks` (%s), in which one server seeks and the other scans.",
+			"of %s. That excludes `prefix` (%s) and `ranks` (%s), which compare different algorithms.",
 			len(workloads), applications.BaseMemory>>20, span(workloads), formatRatio(geometricMean(workloads)),
 			formatRatio(r.ratio(&apps, "prefix")), formatRatio(r.ratio(&apps, "ranks"))) +
 		bullet("**In memory:** the ratio to the faster of %s and %s ranges %s for strings without pipelining, and %s for "+
