@@ -81,6 +81,7 @@ func (t *Txn) commit() error {
 	slots = sortSlots(slots)
 	t.slotBuf = slots
 	t.deltas.omitted, t.deltas.inStaleSlot = 0, s.stale.Any() && slices.ContainsFunc(slots, s.stale.Has)
+	t.encodeMarks()
 	if err := t.encode(slots); err != nil {
 		return err
 	}
@@ -105,6 +106,7 @@ func (t *Txn) dropBuffers() {
 		t.record = nil
 	}
 	t.payload, t.record, t.count, t.bulkPart = t.payload[:0], t.record[:0], 0, bulkPart{}
+	t.marks = logMarks{}
 	if t.direct != nil {
 		_ = t.direct.Close()
 		t.direct = nil

@@ -44,10 +44,16 @@ func (t *Txn) setTable(next *dbtable.Table) {
 // noteMapping records that a log record ending at or before end may have changed the database
 // mapping. The world lock must be held.
 func (s *Store) noteMapping(end Offset) {
-	if physical := s.dbs.Load().Physical; physical != s.mapping {
-		s.mapping, s.mappedAt = physical, end
+	for db, physical := range &s.dbs.Load().Physical {
+		if physical != s.mapping[db] {
+			s.mapping[db], s.remappedAt[db], s.mappedAt = physical, end, end
+		}
 	}
 }
+
+// RemappedAt returns an offset from which a logical database has had its physical number. The
+// transaction must hold a lock. For the server.
+func (t *Txn) RemappedAt(logical int) Offset { return t.s.remappedAt[logical] }
 
 // FlushAll removes all keys, except in slots that are being imported. Like FlushDB and SwapDB, it
 // requires LockWorld. It is logged as a record of a special kind.

@@ -46,9 +46,9 @@
 // uses an index of names (scan_prefix.go, scan_past.go, names.go). Records from another node are
 // applied by replica*.go, and slots are transferred by slot*.go. format.go raises the data format
 // when a key needs it. metadata.go stores the function libraries and the search catalog, and
-// indexer.go and observer.go serve search. offline.go and build.go work on a store that is not
-// open. meter.go, fold.go, pack.go, spill.go and removal.go bound the memory of a transaction.
-// purge*.go erase deleted data from the files.
+// indexer.go and observer.go serve search, and logmarks.go and logchanges.go the change feed.
+// offline.go and build.go work on a store that is not open. meter.go, fold.go, pack.go, spill.go
+// and removal.go bound the memory of a transaction. purge*.go erase deleted data from the files.
 //
 // The background workers are:
 //

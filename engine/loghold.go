@@ -29,12 +29,13 @@ const (
 	ForBackup                        // has a gap until the next snapshot
 	ForSearch                        // verifies the indexes against the keys
 	ForCheckpoint                    // fails
+	ForChanges                       // reports that its position is too old
 	holdPurposes
 )
 
 // String returns the purpose's name in INFO and in log messages.
 func (p HoldPurpose) String() string {
-	return [holdPurposes]string{"replica", "repair", "migration", "backup", "search", "checkpoint"}[p]
+	return [holdPurposes]string{"replica", "repair", "migration", "backup", "search", "checkpoint", "changes"}[p]
 }
 
 // ErrHoldRevoked indicates that the store has revoked a LogHold. For the server.

@@ -329,7 +329,11 @@ func (p *purge) eraseStore(job *purgeJob) error {
 }
 
 // logHolders describes the holders of the log, by HoldPurpose.
-var logHolders = [holdPurposes]string{"a replica", "a repair", "a slot migration", "a backup", "a search index", "a checkpoint"}
+var logHolders = [holdPurposes]string{"a replica", "a repair", "a slot migration", "a backup", "a search index", "a checkpoint", "a change feed"}
+
+// feedGrace is how long a purge waits for the change feed. Any reader can hold the log through it,
+// and must not be able to prevent an erasure.
+const feedGrace = 10 * time.Second
 
 // dropLog deletes the segments before the job's offset, as their holders release them.
 func (p *purge) dropLog(job *purgeJob) error {
@@ -341,7 +345,10 @@ func (p *purge) dropLog(job *purgeJob) error {
 	} else if durable < job.Offset {
 		return fmt.Errorf("engine: bug: a purge would drop the log up to %d, but recovery needs it from %d", job.Offset, durable)
 	}
-	for first := s.log.Start(); s.log.Start() < job.Offset; {
+	for first, began := s.log.Start(), time.Now(); s.log.Start() < job.Offset; {
+		if time.Since(began) > feedGrace {
+			s.dropper.holds.release(func(h *LogHold) bool { return h.purpose == ForChanges && h.Offset() < job.Offset })
+		}
 		if err := s.log.Drop(job.Offset); err != nil || s.log.Start() >= job.Offset {
 			return err
 		}

@@ -57,7 +57,7 @@ func (s *Store) PrefixCursorsAt(db int, prefix string, at Offset) (cursors []uin
 		if c.Kind == logrecord.KeyChanged && c.DB == physical {
 			add(c.Name)
 		}
-		if len(found) > limit || c.Kind != logrecord.KeyChanged && c.Kind != logrecord.SubChanged {
+		if len(found) > limit || c.Kind != logrecord.KeyChanged && c.Kind != logrecord.SubChanged && c.Kind != logrecord.SubsDeleted {
 			return errNotNarrow
 		}
 		return nil

@@ -57,9 +57,11 @@ type Store struct {
 	// Guarded by world.
 	worldOffset Offset
 	// mapping holds the physical number of each logical database. mappedAt is at or after the
-	// offset at which the mapping last changed. Guarded by world.
-	mapping  [dbtable.MaxLogical]uint8
-	mappedAt Offset
+	// offset at which the mapping last changed, and remappedAt is the same for each database.
+	// Guarded by world.
+	mapping    [dbtable.MaxLogical]uint8
+	mappedAt   Offset
+	remappedAt [dbtable.MaxLogical]Offset
 	// slots is a separate allocation, which is page-aligned, so that each slotState occupies
 	// exactly one cache line.
 	slots *[keys.Slots]slotState

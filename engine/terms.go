@@ -17,6 +17,9 @@ const (
 	// lostTailMark precedes the suffix of a restart or a promotion, which every release must still
 	// recognize, if the store has writes that its log has lost.
 	lostTailMark = "1057a11e"
+	// marksLabel is at marksLabelAt in the ID if the term's records have the marks of logmarks.go.
+	marksLabel   = "feed"
+	marksLabelAt = 16
 )
 
 // BeganWithRestart reports whether a term began when its primary opened its store or resumed its
@@ -32,10 +35,17 @@ func isRepairTerm(t wal.Term) bool {
 	return BeganWithLogRepair(t) || strings.HasSuffix(strings.TrimSuffix(t.ID, restartSuffix), lostTailMark)
 }
 
+// HidesChanges reports whether the change feed cannot follow the log into a term: the store may have
+// writes that the log lacks, or an earlier release has written the term. It is meant for the server.
+func HidesChanges(t wal.Term) bool {
+	return isRepairTerm(t) || !strings.HasPrefix(t.ID[min(marksLabelAt, len(t.ID)):], marksLabel)
+}
+
 func newReplicationID(suffix string) string {
-	var id [20]byte
-	_, _ = rand.Read(id[:])
-	return hex.EncodeToString(id[:])[len(suffix):] + suffix
+	var random [20]byte
+	_, _ = rand.Read(random[:])
+	id := hex.EncodeToString(random[:])
+	return id[:marksLabelAt] + marksLabel + id[marksLabelAt+len(marksLabel):len(id)-len(suffix)] + suffix
 }
 
 // beginTerm durably starts a term whose ID ends with suffix.

@@ -77,6 +77,7 @@ type Txn struct {
 	memo   memo
 	fold   foldState
 	dirty  dirtyHandles
+	marks  logMarks
 	metering
 
 	// State used by Commit.
@@ -301,6 +302,9 @@ func (t *Txn) Put(k Key, h keys.Header, value []byte) error {
 	}
 	t.writeMeta(writeset.OpSet, k.Slot, rec, d)
 	t.memo.wrote(&h, len(value))
+	if h.ID != 0 && h.ID != old.id {
+		t.marks.replace(t.memo.key)
+	}
 	if a := t.s.limiter.active.Load(); a != nil {
 		t.touchWritten(a, &old)
 	}
@@ -330,6 +334,7 @@ func (t *Txn) notifyPut(k Key, old *retired) {
 type retired struct {
 	delta                   counters.Delta // subtracts the record from the counters
 	expireAt, fieldExpireAt int64
+	id                      uint64
 	found, expired          bool
 }
 
@@ -380,7 +385,7 @@ func (t *Txn) markDead(slot uint16, id, count uint64) {
 // noteRetired fills in old from the header of a record that contributes this many bytes to its
 // slot.
 func (t *Txn) noteRetired(old *retired, h *keys.Header, bytes int64) {
-	old.found, old.expired = true, expired(h, t)
+	old.found, old.expired, old.id = true, expired(h, t), h.ID
 	old.expireAt, old.fieldExpireAt = h.ExpireAt, h.FieldExpireAt
 	old.delta.Keys, old.delta.Bytes = -1, -bytes
 	if h.ExpireAt != 0 {
@@ -507,7 +512,7 @@ func (t *Txn) finish() {
 	t.deltas.reset()
 	t.releaseLocks()
 	t.arena.Reset()
-	t.fold = foldState{}
+	t.fold, t.marks = foldState{}, logMarks{}
 	t.dirty.rollBack(0)
 	t.pending, t.partialIDs, t.part = pendingValue{}, nil, nil
 	t.TruncateEvents(0)

@@ -110,3 +110,12 @@ func Without(a, b *Set) *Set {
 	}
 	return &out
 }
+
+// Union returns the slots that are in either set.
+func Union(a, b *Set) *Set {
+	out := *a
+	for i := range out {
+		out[i] |= b[i]
+	}
+	return &out
+}

@@ -21,7 +21,7 @@ var tasks = []struct {
 	commands []string
 }{
 	{"Run and connect:", []string{"cluster up", "server", "cli", "console", "proxy"}},
-	{"Import, export and manage data:", []string{"load", "export", "compare", "keys usage", "keys delete", "keys purge"}},
+	{"Import, export and manage data:", []string{"load", "export", "changes", "compare", "keys usage", "keys delete", "keys purge"}},
 	{"Monitor:", []string{"cluster status", "ping"}},
 	{"Create and scale a cluster:", []string{
 		"cluster create", "cluster add", "cluster remove", "cluster replace", "cluster rebalance", "cluster reconcile",

@@ -55,6 +55,7 @@ type commandLine struct {
 	Ping      pingCmd      `cmd:"" help:"Check whether a node responds, for liveness and readiness probes."`
 	Keys      keysCmd      `cmd:"" help:"Show which prefixes use the disk, delete keys by pattern, or show earlier values of a key."`
 	Export    exportCmd    `cmd:"" help:"Export keys as JSON Lines, CSV or Parquet, from a node, a cluster or a backup."`
+	Changes   changesCmd   `cmd:"" help:"Print the changes of a node or cluster as JSON Lines, with a cursor to resume from."`
 	Load      loadCmd      `cmd:"" aliases:"import" help:"Bulk-load a node or cluster from a file, standard input, a running Redis or a demo data set."`
 	Compare   compareCmd   `cmd:"" help:"Verify that two servers or clusters (Redis, Valkey or Cairn) hold the same data."`
 	Backup    backupCmd    `cmd:"" help:"Create, list, verify and prune backups."`

@@ -10,10 +10,11 @@ import (
 
 // Cursor reads records in order and follows the log as it grows. It is not safe for concurrent use.
 type Cursor struct {
-	l   *Log
-	off uint64 // offset of the next record
-	in  *reader
-	end uint64 // offset up to which in may read
+	l     *Log
+	first uint64 // offset of the first record
+	off   uint64 // offset of the next record
+	in    *reader
+	end   uint64 // offset up to which in may read
 	// link is the checksum of the last record. It is valid only if linked is set.
 	link   uint32
 	linked bool
@@ -33,7 +34,7 @@ func (l *Log) Read(from uint64) (*Cursor, error) {
 	case from > l.Written():
 		return nil, fmt.Errorf("%w: %d, it ends at %d", ErrBeyondEnd, from, l.Written())
 	}
-	c := &Cursor{l: l, off: from}
+	c := &Cursor{l: l, first: from, off: from}
 	if err := c.checkBoundary(); err != nil {
 		return nil, errors.Join(err, c.Close())
 	}
@@ -53,18 +54,38 @@ func (c *Cursor) checkBoundary() error {
 	if !isInvalidRecord(err) {
 		return c.readError(c.off, err)
 	}
-	// Either the offset is wrong or the data is corrupt. Scan the preceding records to find out.
-	from := c.off
+	// Either the offset is wrong or the data is corrupt.
+	switch at, scanErr := c.scanToFirst(); {
+	case scanErr != nil:
+		return c.readError(at, scanErr)
+	case at != c.first:
+		return fmt.Errorf("%w: %d", ErrNotBoundary, c.first)
+	}
+	return c.readError(c.off, err)
+}
+
+// scanToFirst reads the open segment from its start, and returns the first boundary at or after
+// c.first, or the offset of an earlier record that is unreadable.
+func (c *Cursor) scanToFirst() (at uint64, err error) {
 	scan := newReader(c.in.file, c.in.seg.start, c.in.seg.start, c.in.limit)
-	for at := c.in.seg.start; at < from; at = scan.seg.offset(scan.pos) {
+	for at = c.in.seg.start; at < c.first; at = scan.seg.offset(scan.pos) {
 		if _, _, err := scan.next(); err != nil {
-			return c.readError(at, err)
+			return at, err
 		}
 	}
-	if scan.seg.offset(scan.pos) != from {
-		return fmt.Errorf("%w: %d", ErrNotBoundary, from)
+	return at, nil
+}
+
+// startedInValue reports whether the cursor started inside a record. A value can imitate a record,
+// so a client that chooses the offset could otherwise make an intact log seem corrupt.
+func (c *Cursor) startedInValue() bool {
+	probe := &Cursor{l: c.l, first: c.first, off: c.first} // c may be in a later segment
+	defer probe.Close()
+	if ok, err := probe.ready(); !ok || err != nil {
+		return false
 	}
-	return c.readError(from, err)
+	at, err := probe.scanToFirst()
+	return err == nil && at != c.first
 }
 
 // Next returns the next record that has been written to the operating system. It returns io.EOF if
@@ -82,6 +103,9 @@ func (c *Cursor) Next() (Record, error) {
 		err = errLink
 	}
 	if err != nil {
+		if isInvalidRecord(err) && c.startedInValue() {
+			return Record{}, fmt.Errorf("%w: %d", ErrNotBoundary, c.first)
+		}
 		return Record{}, c.readError(c.off, err)
 	}
 	c.off, c.link, c.linked = rec.End, h.crc, true

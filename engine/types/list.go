@@ -74,6 +74,8 @@ type List struct {
 	fresh  bool         // this List allocated the ID, so it has no tombstones
 	bulk   *engine.Bulk // set during a bulk write
 	blank  bool         // only the lengths of the elements that are read are valid; see engine.Blank
+	// wasIrregular is set if the stored list is irregular, so that it has no ListHead.
+	wasIrregular bool
 	listState
 	index listIndex
 }
@@ -106,6 +108,7 @@ func (l *List) Open(t *engine.Txn, k engine.Key) (err error) {
 		return err
 	case l.spread():
 		err = l.decode(l.rec.Value, l.rec.Count)
+		l.wasIrregular = !l.regular()
 	default:
 		l.packed, err = unpackList(l.rec.Value)
 	}
@@ -214,6 +217,10 @@ func (l *List) save() error {
 	if err := l.writeIndex(); err != nil {
 		return err
 	}
+	if l.wasIrregular && l.regular() { // a consumer of the change feed needs its head
+		l.txn.LogAsReplaced(l.key)
+	}
+	l.wasIrregular = !l.regular()
 	var buf [64]byte
 	return l.txn.Put(l.key, l.rec.Header, l.append(buf[:0]))
 }

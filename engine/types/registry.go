@@ -21,6 +21,7 @@ import (
 //     does not contain its key's name, its slot or its ID, because copies get new ones.
 //   - Header.Bytes of a spread value is the sum of keys.SubBytes over its sub-keys, and
 //     Header.Count is its number of elements.
+//   - A change of the contents writes the meta record, or calls engine.Txn.LogName.
 //   - A write preserves Header.ExpireAt. Only hashes and sets may set Header.FieldExpireAt.
 //
 // Package typetest checks a type against these rules.

@@ -356,6 +356,7 @@ func (s *Set) remove(member []byte) (bool, error) {
 // removePrefetched removes a prefetched member from the set.
 func (s *Set) removePrefetched(at, size int) {
 	s.prefetched = slices.Concat(s.prefetched[:at], s.prefetched[at+size:])
+	s.txn.LogAsReplaced(s.key) // no sub-key names the member
 	s.numPrefetched--
 	s.rec.Count--
 }

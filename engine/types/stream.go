@@ -279,6 +279,7 @@ type Stream struct {
 
 	// The parts that may have buffered changes. dirty also covers the meta record.
 	dirty            bool
+	wroteSubs        bool
 	dirtyGroups      []*Group
 	dirtyIdempotency *IdempotencyTable
 
@@ -362,8 +363,13 @@ func (s *Stream) Save() error {
 	s.txn.MarkClean(s.key)
 	var buf [256]byte
 	value := s.append(buf[:0])
-	if !s.found || s.rec.Header == s.saved && bytes.Equal(value, s.rec.Value) {
+	wroteSubs := s.wroteSubs
+	s.wroteSubs = false
+	switch unchanged := s.rec.Header == s.saved && bytes.Equal(value, s.rec.Value); {
+	case !s.found, unchanged && !wroteSubs:
 		return nil
+	case unchanged:
+		return s.txn.LogName(s.key)
 	}
 	if err := s.txn.Put(s.key, s.rec.Header, value); err != nil {
 		return err
@@ -412,6 +418,7 @@ const absent = -1
 // put writes a sub-key. old is the length of its previous value, or absent.
 func (s *Stream) put(sub, value []byte, old int) error {
 	s.markDirty()
+	s.wroteSubs = true
 	s.subtractSize(sub, old)
 	s.rec.Bytes += keys.SubBytes(sub, value)
 	return s.txn.PutSub(s.key.Slot, s.rec.ID, sub, value)
@@ -420,6 +427,7 @@ func (s *Stream) put(sub, value []byte, old int) error {
 // drop deletes a sub-key. old is the length of its value.
 func (s *Stream) drop(sub []byte, old int) error {
 	s.markDirty()
+	s.wroteSubs = true
 	s.subtractSize(sub, old)
 	return s.txn.DeleteSub(s.key.Slot, s.rec.ID, sub)
 }

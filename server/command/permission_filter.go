@@ -1,9 +1,12 @@
 package command
 
 import (
+	"fmt"
+	"slices"
 	"strconv"
 
 	"github.com/cairndb/cairn/server/acl"
+	"github.com/cairndb/cairn/server/glob"
 )
 
 // KeyFilter is for commands that find their keys in the data. It returns a function that reports
@@ -41,6 +44,30 @@ func (c *Ctx) KeyFilterIn(db int, name string, write bool) (allowed func(key []b
 		reason, _ := perms.Check(&q)
 		return reason == acl.Allowed
 	}, ""
+}
+
+// CheckPatterns returns the error reply unless the session's user may select a database, and read
+// every key that can match the glob patterns with the named command.
+func (c *Ctx) CheckPatterns(db int, name string, patterns []string) (refusal string) {
+	perms := c.user.Permissions()
+	if perms.All() {
+		return ""
+	}
+	allowed, refusal := c.KeyFilterIn(db, name, false)
+	if refusal != "" {
+		return refusal
+	}
+	q := c.table.byFullName[name].aclTemplate
+	q.Args, q.Databases = [][]byte{[]byte(name), nil}, []acl.Database{{ID: db}}
+	for _, pattern := range patterns {
+		switch prefix := glob.LiteralPrefix(pattern); {
+		case glob.IsLiteral(pattern) && allowed([]byte(prefix)):
+		case perms.AllowsPrefixes(&q, []string{prefix}, false), slices.Contains(perms.ReadablePatterns(&q), pattern):
+		default:
+			return fmt.Sprintf("NOPERM No permissions to read every key that matches %.100q", pattern)
+		}
+	}
+	return ""
 }
 
 // PrefixFilter is for commands that access keys by prefix. It returns a function that reports

@@ -20,6 +20,7 @@ import (
 	"github.com/cairndb/cairn/server/internal/handlers/clustercmd"
 	"github.com/cairndb/cairn/server/internal/handlers/conncmd"
 	"github.com/cairndb/cairn/server/internal/handlers/countmincmd"
+	"github.com/cairndb/cairn/server/internal/handlers/feedcmd"
 	"github.com/cairndb/cairn/server/internal/handlers/filtercmd"
 	"github.com/cairndb/cairn/server/internal/handlers/geocmd"
 	"github.com/cairndb/cairn/server/internal/handlers/hashcmd"
@@ -54,6 +55,7 @@ func Families() [][]*command.Command {
 		clustercmd.Commands(),
 		conncmd.Commands(),
 		countmincmd.Commands(),
+		feedcmd.Commands(),
 		filtercmd.Commands(),
 		geocmd.Commands(),
 		hashcmd.Commands(),

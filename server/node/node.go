@@ -134,6 +134,8 @@ type Node struct {
 	tasks       sync.WaitGroup
 	searches    struct{ queries, changes clients.TaskQueue }
 	deferred    deferredNotices
+	feedReads   chan struct{} // has an item for each call of ReadChanges
+	feedHolds   feedHolds
 	shards      shardChannels
 	lastServing servingState
 	functions   Functions
@@ -214,8 +216,9 @@ func New(o Options) *Node {
 		Shutdown:      func(Stop) <-chan struct{} { return nil },
 		AbortShutdown: func() string { return resp.ErrNoShutdown },
 
-		network: cmp.Or[network.Network](o.Network, network.System{}),
-		fs:      cmp.Or(o.FS, vfs.Default),
+		network:   cmp.Or[network.Network](o.Network, network.System{}),
+		fs:        cmp.Or(o.FS, vfs.Default),
+		feedReads: make(chan struct{}, maxFeedReads),
 	}
 	n.Migrations = keymigrate.New(keymigrate.Options{
 		Cluster: cl, Host: keyMigrationHost{n}, Dial: n.dialTarget, Workers: o.Config.WorkerThreads(), Logger: o.Logger,
@@ -319,6 +322,7 @@ func (n *Node) Disconnect(c *clients.Client) {
 	}
 	n.Clients.Remove(c)
 	n.Import.release(c.ID)
+	n.feedHolds.release(c.ID)
 	// This comes last so that it also closes a mailbox that a concurrent sender has just created
 	// for c.
 	n.UnsubscribeAll(c)

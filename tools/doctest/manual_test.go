@@ -25,7 +25,7 @@ func TestREADMEAndGuides(t *testing.T) {
 	if !sh.follow("README.md") {
 		return
 	}
-	for _, page := range append(dataTypeGuides(t), "docs/guides/cli.md", "docs/guides/cross-slot.md") {
+	for _, page := range append(dataTypeGuides(t), "docs/guides/cli.md", "docs/guides/changes.md", "docs/guides/cross-slot.md") {
 		sh.follow(page)
 	}
 	t.Run("redis-cli", func(t *testing.T) {

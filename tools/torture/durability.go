@@ -3,9 +3,14 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
+	"io"
+	"os/exec"
+	"strings"
 	"time"
 
 	"github.com/cairndb/cairn/tools/durability"
+	"github.com/cairndb/cairn/tools/feedcheck"
 )
 
 // checkDurability runs the rounds of package durability on nodes with default settings.
@@ -30,7 +35,7 @@ func (c *campaign) checkDurability(ctx context.Context) (err error) {
 	}
 	run, err := durability.Start(durability.Options{
 		Testbed: bed, Cluster: c.cluster.Cluster, Seed: c.seed, Logf: c.logf, Faults: c.faultNames,
-		Checks: []durability.Check{&durability.Scrubber{Cluster: c.cluster.Cluster}, ledger},
+		Checks: []durability.Check{&durability.Scrubber{Cluster: c.cluster.Cluster}, ledger, c.feedCheck()},
 	})
 	if err != nil {
 		return err
@@ -45,4 +50,26 @@ func (c *campaign) checkDurability(ctx context.Context) (err error) {
 	}
 	c.logf("No violations found.")
 	return nil
+}
+
+// feedCheck returns the check of a consumer of "cairn changes".
+func (c *campaign) feedCheck() durability.Check {
+	run := func(ctx context.Context, out io.Writer, args ...string) error {
+		var stderr strings.Builder
+		cmd := exec.CommandContext(ctx, c.fleet.binary, args...)
+		cmd.Stdout, cmd.Stderr = out, &stderr
+		if err := cmd.Run(); err != nil {
+			return fmt.Errorf("cairn %s: %w: %s", args[0], err, &stderr)
+		}
+		return nil
+	}
+	return &feedcheck.Check{
+		Members: c.cluster.Addrs()[:c.fleet.shards], Logf: c.logf,
+		Follow: func(ctx context.Context, addr, from string, once bool, out io.Writer) error {
+			return run(ctx, out, "changes", addr, "--from", from, "--resync", fmt.Sprint("--once=", once))
+		},
+		Export: func(ctx context.Context, addr string, out io.Writer) error {
+			return run(ctx, out, "export", addr, "--no-snapshot")
+		},
+	}
 }

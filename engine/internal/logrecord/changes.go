@@ -2,10 +2,13 @@ package logrecord
 
 import (
 	"encoding/binary"
+	"fmt"
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/cairndb/cairn/engine/internal/dbtable"
 	"github.com/cairndb/cairn/engine/internal/delta"
+	"github.com/cairndb/cairn/engine/internal/storeerr"
 	"github.com/cairndb/cairn/engine/keys"
 	wal "github.com/cairndb/cairn/engine/log"
 )
@@ -19,6 +22,8 @@ const (
 	KeyChanged ChangeKind = iota + 1
 	// SubChanged indicates that Sub of ID was written or deleted.
 	SubChanged
+	// SubsDeleted indicates that the sub-keys of ID from Sub up to SubEnd were deleted.
+	SubsDeleted
 	// SlotDropped indicates that the slot was emptied, which also ends its import.
 	SlotDropped
 	// SlotCleared indicates that a slot was emptied during its import, which continues.
@@ -40,8 +45,42 @@ type Change struct {
 	Name []byte
 	ID   uint64
 	Sub  []byte
+	// SubEnd is exclusive, and nil if the range has no upper bound.
+	SubEnd []byte
 	// Value is nil for a deletion and for a delta. A slot that is being imported has no deltas.
 	Value []byte
+	delta delta.Delta
+}
+
+// IsDeletion reports whether a KeyChanged has deleted the meta record.
+func (c *Change) IsDeletion() bool { return len(c.Value) == 0 && c.delta == nil }
+
+// ValueLen returns the length of the value that was written.
+func (c *Change) ValueLen() int {
+	if c.delta != nil {
+		return c.delta.Len()
+	}
+	return len(c.Value)
+}
+
+// Header returns the header that a KeyChanged has written, which is zero for a deletion.
+func (c *Change) Header() (h keys.Header, err error) {
+	switch {
+	case c.delta != nil:
+		_, err = h.Decode(c.delta.Prefix())
+	case !c.IsDeletion():
+		_, err = h.Decode(c.Value)
+	}
+	return h, err
+}
+
+// Physical returns the physical number of each logical database after a DatabasesChanged.
+func (c *Change) Physical() (*[dbtable.MaxLogical]uint8, error) {
+	table, err := dbtable.Decode(c.Value)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", storeerr.ErrCorrupt, err)
+	}
+	return &table.Physical, nil
 }
 
 // EachChange calls fn for the changes in a log record, in order.
@@ -64,18 +103,20 @@ func EachChange(rec *wal.Record, fn func(Change) error) (err error) {
 func changeOf(kind pebble.InternalKeyKind, key, value []byte) (c Change) {
 	if kind == pebble.InternalKeyKindRangeDelete {
 		switch {
-		case DropsSlot(kind, key, value):
+		case DropsSlot(kind, key, value) && key[0] < keys.Slots>>8:
 			c.Kind, c.Slot = SlotDropped, binary.BigEndian.Uint16(key)
 		case len(key) == 3 && key[0] < keys.Slots>>8 && keys.Kind(key[2]) == keys.KindImport+1:
 			c.Kind, c.Slot = SlotCleared, binary.BigEndian.Uint16(key)
+		default:
+			return subsDeleted(key, value)
 		}
 		return c
 	}
-	if kind == delta.Kind {
-		value = nil
-	}
 	p, ok := keys.Parse(key)
 	c = Change{Slot: p.Slot, DB: p.DB, Name: p.Name, ID: p.ID, Sub: p.Sub, Value: value}
+	if kind == delta.Kind {
+		c.Value, c.delta = nil, value
+	}
 	switch {
 	case !ok && string(key) == string(keys.DatabasesKey):
 		c.Kind = DatabasesChanged
@@ -88,6 +129,16 @@ func changeOf(kind pebble.InternalKeyKind, key, value []byte) (c Change) {
 		c.Kind = SlotImporting
 	case p.Kind == keys.KindImport:
 		c.Kind = SlotImported
+	}
+	return c
+}
+
+func subsDeleted(from, to []byte) (c Change) {
+	if p, ok := keys.Parse(from); ok && p.Kind == keys.KindSub {
+		c = Change{Kind: SubsDeleted, Slot: p.Slot, ID: p.ID, Sub: p.Sub}
+		if end, ok := keys.Parse(to); ok && end.Kind == keys.KindSub && end.ID == p.ID {
+			c.SubEnd = end.Sub
+		}
 	}
 	return c
 }

@@ -164,7 +164,8 @@ func (f *follower) prepareTruncation() *truncation {
 	slots := roaring.New()
 	err := eachChange(f.store, at, f.store.Published(), func(c logrecord.Change) error {
 		switch {
-		case c.Kind == logrecord.SubChanged || c.Kind == logrecord.DatabasesChanged: // load compares the databases
+		case c.Kind == logrecord.SubChanged, c.Kind == logrecord.SubsDeleted:
+		case c.Kind == logrecord.DatabasesChanged: // load compares the databases
 		case c.Kind != logrecord.KeyChanged || bytes >= f.m.share(queueShare)/2:
 			slots.Add(uint32(c.Slot))
 		default:

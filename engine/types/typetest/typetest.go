@@ -60,6 +60,7 @@ var checks = []struct {
 	{"expiry", checkExpiry},
 	{"reopen", checkReopen},
 	{"slot export", checkSlotExport},
+	{"change feed", checkFeed},
 	{"dump", checkDump},
 	{"malformed payloads", checkMalformed},
 	{"RDB file", checkFile},
@@ -115,6 +116,39 @@ func checkRename(v *value) {
 		from = to
 	}
 	v.writeAt(from)
+}
+
+// checkFeed checks the log invariants of the change feed: a write names its key, and a spread value
+// that arrives at a name follows a deletion.
+func checkFeed(v *value) {
+	logged := func(k engine.Key, change func()) (deleted, written bool) {
+		from := v.End()
+		change()
+		cursor, err := v.Log().Read(from)
+		v.must(err)
+		defer cursor.Close()
+		for cursor.Offset() < v.End() {
+			v.must(errorOf(v.Log().Flush()))
+			rec, err := cursor.Next()
+			v.must(err)
+			v.must(engine.EachLogChange(&rec, func(c engine.LogChange) error {
+				if c.Kind == engine.KeyChanged && bytes.Equal(c.Name, k.Name) {
+					deleted, written = deleted || c.IsDeletion(), !c.IsDeletion()
+				}
+				return nil
+			}))
+		}
+		return deleted, written
+	}
+	if _, written := logged(v.key, func() { v.writeAt(v.key) }); !written {
+		v.t.Error("a write has not logged the meta record")
+	}
+	deleted, written := logged(v.neighbor, func() {
+		v.update(func(t *engine.Txn) error { return errorOf(types.Rename(t, v.key, v.neighbor)) }, v.key)
+	})
+	if spread := v.record(v.neighbor).ID != 0; !written || deleted != spread {
+		v.t.Errorf("a rename has logged a write: %v, and a deletion: %v; the value is spread: %v", written, deleted, spread)
+	}
 }
 
 // checkExpiry checks that a write preserves the expiry, that a write to an expired key starts with

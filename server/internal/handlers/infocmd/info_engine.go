@@ -149,6 +149,7 @@ var storeFields = []EngineField{
 	heldLog(engine.ForBackup, "the backup"),
 	heldLog(engine.ForSearch, "the search indexes"),
 	heldLog(engine.ForCheckpoint, "snapshots that are being prepared"),
+	heldLog(engine.ForChanges, "connected consumers of the change feed"),
 	{"log_holds_revoked", "cairn_log_holds_revoked_total", 0, "times that held log was released because the disk was nearly full", "0", "growing: syncs and migrations start again, or the backup has gaps. Free disk space",
 		stat(func(s *engine.Stats) uint64 { return s.Retention.RevokedHolds })},
 	{"log_retention_seconds", "cairn_log_retention_seconds", 0, "`log-retention`, or 0 if it does not apply to this node", "constant", "",

@@ -197,7 +197,7 @@ func (x *snapshotExport) mark(pending *rdb.PendingSnapshot, out *resp.Writer) er
 		}
 	}
 	switch {
-	case !servesReads(x.n, view):
+	case !x.n.ServesReads(view):
 		out.Error(resp.ErrClusterDown)
 	case moving:
 		out.Error(resp.ErrSlotMoving)

@@ -4,12 +4,10 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/cairndb/cairn/cluster"
 	"github.com/cairndb/cairn/engine"
 	"github.com/cairndb/cairn/engine/keys"
 	"github.com/cairndb/cairn/server/command"
 	"github.com/cairndb/cairn/server/glob"
-	"github.com/cairndb/cairn/server/node"
 	"github.com/cairndb/cairn/server/resp"
 )
 
@@ -201,7 +199,7 @@ func (s *step) route() (to uint64, migratingTo, refusal string) {
 		return 0, "", resp.ErrSlotUnserved
 	case !view.Owns(slot) && (!s.importing || !view.Importing(slot)):
 		return 0, "", fmt.Sprintf("MOVED %d %s", slot, owner.Endpoint(c.Secure))
-	case !servesReads(c.Node, view):
+	case !c.Node.ServesReads(view):
 		return 0, "", resp.ErrClusterDown
 	case c.Node.Store.IsImporting(slot):
 		return 0, "", resp.ErrSlotMoving
@@ -216,11 +214,6 @@ func (s *step) route() (to uint64, migratingTo, refusal string) {
 		}
 	}
 	return min(s.To, keys.Cursor(slot, 0)), "", ""
-}
-
-// servesReads reports whether the node's data is current: a cluster node must hold its lease.
-func servesReads(n *node.Node, view *cluster.View) bool {
-	return !view.Enabled() || (view.Up() || view.ReadsWhenDown()) && n.Serving() && n.Cluster.Leads()
 }
 
 // history identifies the node's sequence of writes to the session's database. It changes with any
@@ -251,7 +244,7 @@ func intField(out *resp.Writer, name string, n int64) {
 // so that the replies of all primaries add up to the cluster's totals.
 func surveySlots(c *command.Ctx) {
 	view, db := c.Node.View(), c.Node.Store.DB(c.DB)
-	if !servesReads(c.Node, view) {
+	if !c.Node.ServesReads(view) {
 		c.Out.Error(resp.ErrClusterDown)
 		return
 	}

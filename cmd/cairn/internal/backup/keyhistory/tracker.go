@@ -173,7 +173,10 @@ func (t *tracker) applyOps(r *wal.Record, before *version, e *effects) error {
 			if t.versions[p.DB], err = w.apply(t.versions[p.DB]); err != nil {
 				return err
 			}
-			e.written = e.written || p.DB == t.physical
+			if p.DB == t.physical {
+				// A spread value is logged after a deletion even if it has only outgrown its record.
+				e.written, e.deleted = true, e.deleted && t.versions[p.DB].ID == 0
+			}
 		default:
 			if p.DB == t.physical {
 				e.deleted, e.movedTo = true, receiver(t.versions[p.DB], last)

@@ -45,6 +45,9 @@ func runSeeds(t *testing.T, count uint64, args func(seed uint64) []string) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			Run(t, func(t *testing.T, s *Sim) {
 				run := startRun(t, s, layouts[seed%3], seed, cmp.Or(*onlyFaults, faults), args(seed)...)
+				if soak.Enabled || *seedRange != "" {
+					addFeedCheck(s, run)
+				}
 				for range 2 {
 					if _, err := run.RandomRound(t.Context()); err != nil {
 						t.Fatal(err)

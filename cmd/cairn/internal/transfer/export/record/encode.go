@@ -15,16 +15,25 @@ import (
 
 // AppendJSON appends r as one JSON object without a newline. It contains no control characters.
 func (r *Record) AppendJSON(dst []byte) []byte {
-	dst = appendBytes(append(dst, `{"key":`...), r.Key)
-	dst = appendString(append(dst, `,"type":`...), r.Type)
-	if r.Dump == "" {
+	if dst = r.appendName(dst); r.Dump == "" {
 		dst = r.appendValue(append(dst, `,"value":`...))
 	}
+	return append(r.appendDetails(r.appendExpiryAndDB(dst)), '}')
+}
+
+// appendName opens the object of a record, with its key and type.
+func (r *Record) appendName(dst []byte) []byte {
+	if dst = appendBytes(append(dst, `{"key":`...), r.Key); r.Type == "" {
+		return dst
+	}
+	return appendString(append(dst, `,"type":`...), r.Type)
+}
+
+func (r *Record) appendExpiryAndDB(dst []byte) []byte {
 	if r.ExpireAt != 0 {
 		dst = appendTime(append(dst, `,"expires_at":`...), r.ExpireAt)
 	}
-	dst = strconv.AppendInt(append(dst, `,"db":`...), int64(r.DB), 10)
-	return append(r.appendDetails(dst), '}')
+	return strconv.AppendInt(append(dst, `,"db":`...), int64(r.DB), 10)
 }
 
 func (r *Record) appendValue(dst []byte) []byte {
@@ -67,8 +76,8 @@ func (r *Record) appendDetails(dst []byte) []byte {
 			func(i int) string { return expiring[i].Name },
 			func(dst []byte, i int) []byte { return appendTime(dst, expiring[i].ExpireAt) })
 	}
-	if s := r.Stream; s != nil {
-		dst = fmt.Appendf(dst, `,"stream":{"last_id":"%s","max_deleted_id":"%s","entries_added":%d}`, s.LastID, s.MaxDeletedID, s.EntriesAdded)
+	if r.Stream != nil {
+		dst = r.Stream.appendJSON(append(dst, `,"stream":`...))
 	}
 	if len(r.Groups) > 0 {
 		dst = appendArray(append(dst, `,"groups":`...), r.Groups, appendGroup)
@@ -90,6 +99,10 @@ func (r *Record) appendDetails(dst []byte) []byte {
 		dst = fmt.Appendf(dst, `,"part":%d,"more":%t`, r.Part, r.More)
 	}
 	return dst
+}
+
+func (s *Stream) appendJSON(dst []byte) []byte {
+	return fmt.Appendf(dst, `{"last_id":"%s","max_deleted_id":"%s","entries_added":%d}`, s.LastID, s.MaxDeletedID, s.EntriesAdded)
 }
 
 // expiriesName returns the name of the member that has the expiries of a type's elements.

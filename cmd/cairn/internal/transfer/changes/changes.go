@@ -1,0 +1,109 @@
+// Package changes follows the change feed of a node or cluster. It merges the replies of
+// CAIRN.CHANGES from all primaries into one sequence of events, with a cursor from which it can
+// resume. docs/reference/changes.md defines the events and their guarantees.
+//
+// One goroutine owns all state, and works in rounds: it sends a request to each idle shard, and
+// turns the replies that have arrived into events. Requests run on other goroutines (link.go). Each
+// slot is accepted from one shard at a time, and is scanned whenever that shard changes (shard.go).
+package changes
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/cairndb/cairn/cluster/slotmap"
+	"github.com/cairndb/cairn/cmd/cairn/internal/remote"
+	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/export/record"
+	"github.com/cairndb/cairn/server/wire"
+)
+
+// The values of Options.From other than a cursor.
+const (
+	FromStart = "start" // all existing keys, and then their changes
+	FromNow   = "now"   // only later changes
+)
+
+// Options configures Follow.
+type Options struct {
+	Selection
+	// From is FromStart, FromNow, or the cursor of a checkpoint.
+	From string
+	// Once ends the feed at the first checkpoint that covers all earlier writes.
+	Once bool
+	// Resync scans the slots of a shard whose position is too old, instead of failing.
+	Resync bool
+	// Logf, if set, reports that the feed is waiting for a node.
+	Logf func(format string, args ...any)
+}
+
+// Selection specifies the keys of a feed. A cursor is valid only for its own selection.
+type Selection struct {
+	// Match has glob patterns for the names without the namespace. If it is empty, all keys match.
+	Match     []string
+	Databases []int // nil for all
+	Namespace remote.Namespace
+	KeysOnly  bool
+}
+
+// The errors of a cursor that cannot be continued.
+var (
+	ErrInvalidCursor = errors.New("the cursor is invalid")
+	ErrTooOld        = errors.New("the cursor is too old")
+)
+
+// Op is the kind of an Event.
+type Op string
+
+// The kinds of events.
+const (
+	OpSet        Op = "set"
+	OpUpdate     Op = "update"
+	OpDelete     Op = "delete"
+	OpChanged    Op = "changed"
+	OpResync     Op = "resync"
+	OpResynced   Op = "resynced"
+	OpCheckpoint Op = "checkpoint"
+)
+
+// The reasons for a resync, besides those that a node reports.
+const (
+	reasonStart    wire.ResyncReason = "start"
+	reasonDiverged wire.ResyncReason = "diverged"
+	reasonTooOld   wire.ResyncReason = "too-old"
+)
+
+// Event is a line of the feed.
+type Event struct {
+	Op Op
+
+	// Slot and Record describe the key of OpSet, OpDelete and OpChanged. OpUpdate has Update instead
+	// of Record. Head is the index of the first element of a list that can get updates.
+	Slot   uint16
+	Record *record.Record
+	Update *record.Update
+	Head   *int64
+
+	// Slots and DB are the scope of OpResync and OpResynced. DB may be wire.AllDatabases.
+	Slots  slotmap.Range
+	DB     int
+	Reason wire.ResyncReason
+
+	// Cursor, Consistent and Lag belong to OpCheckpoint.
+	Cursor     string
+	Consistent bool
+	Lag        time.Duration
+}
+
+// Follow calls emit with each event, from the calling goroutine, until ctx ends or emit fails. It
+// waits out failovers, restarts and slot migrations.
+func Follow(ctx context.Context, e wire.Endpoint, o Options, emit func(*Event) error) error {
+	f, err := newFollower(e, o, emit)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer f.close()
+	defer cancel()
+	return f.run(ctx)
+}
