@@ -62,7 +62,11 @@ func changes(c *command.Ctx) {
 	}
 	var r result
 	var err error
-	c.Await(func(ctx context.Context) { r, err = q.await(ctx, n) }, func(c *command.Ctx) {
+	await := c.Await
+	if q.mode == modeBlock {
+		await = c.AwaitTimed
+	}
+	await(func(ctx context.Context) { r, err = q.await(ctx, n) }, func(c *command.Ctx) {
 		switch {
 		case err != nil:
 			c.Out.Error(errorText(err))

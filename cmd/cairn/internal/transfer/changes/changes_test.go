@@ -385,3 +385,27 @@ func TestPermissions(t *testing.T) {
 		}
 	}
 }
+
+func TestBlock(t *testing.T) {
+	s := newSource(t)
+	block := func() *wire.Conn {
+		conn, err := s.Dial()
+		check(t, err)
+		t.Cleanup(func() { _ = conn.Close() })
+		conn.Send("CAIRN.CHANGES", s.do("CAIRN.CHANGES $").Field("position").Text, "MATCH", "wanted", "BLOCK", "0")
+		check(t, conn.Flush())
+		return conn
+	}
+	waiting := func(n int) func() bool {
+		return func() bool { return strings.Count(s.do("CLIENT LIST").Text, "flags=b") == n }
+	}
+	leaving, staying := block(), block()
+	poll.Until(t, "both requests wait", waiting(2))
+	check(t, leaving.Close())
+	poll.Until(t, "the request of the closed connection ends", waiting(1))
+	s.do("SET other 1", "SET wanted 1")
+	v, err := staying.Receive()
+	if found := v.Field("keys").Elems; err != nil || len(found) != 1 || found[0].Elems[1].Text != "wanted" {
+		t.Errorf("got %v, %v", v, err)
+	}
+}

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/cairndb/cairn/engine/keys"
+	"github.com/cairndb/cairn/engine/wake"
 	"github.com/cairndb/cairn/replication/throttle"
 	"github.com/cairndb/cairn/server/wire"
 )
@@ -322,7 +323,7 @@ func (c *Client) Scan(ctx context.Context, o ScanOptions, fn func(Batch) error) 
 	if w.total = n.within(slots).keys; o.Payloads {
 		w.options = append(w.options, "PAYLOADS")
 	}
-	var mu sync.Mutex
+	var mu wake.Mutex // fn may send requests
 	var failure error // fn is not called again after it has failed
 	err = w.walk(ctx, slots, func(_ context.Context, _ span, replies []reply) error {
 		found, skipped := batches(replies)
