@@ -300,8 +300,8 @@ func (f *follower) emitKey(sh *shard, k *key) (err error) {
 	return err
 }
 
-// emitSet emits a value or a part of it. The cursor names a value that is incomplete, because a later
-// run could otherwise deliver the same change as an update.
+// emitSet emits a value or a part of it. The cursor names a value that is incomplete, because a
+// later run could otherwise deliver the same change as an update.
 func (f *follower) emitSet(sh *shard, k *key, r *record.Record, head *int64) error {
 	if r.Part == 1 {
 		sh.partial = remember(sh.partial, k)
