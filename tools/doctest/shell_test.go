@@ -63,7 +63,7 @@ func newShell(t *testing.T, node string) *shell {
 		os.Symlink(docs, filepath.Join(dir, "docs")),
 		os.Symlink(testnode.Binary(t), filepath.Join(dir, "bin", "cairn")))
 	// The pages may rely on no other programs, in particular not on redis-cli.
-	for _, name := range []string{"go", "cat", "date", "mkdir", "sleep"} {
+	for _, name := range []string{"go", "cat", "cut", "date", "grep", "mkdir", "sleep", "tail"} {
 		err = errors.Join(err, os.Symlink(testnode.Peer(t, name), filepath.Join(dir, "bin", name)))
 	}
 	if err != nil {
