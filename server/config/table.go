@@ -320,7 +320,7 @@ var replication = []*Directive{
 	memory("repl-backlog-size", "1mb", 1, maxLong, Hot).
 		doc(topicReplication, "The amount of log to keep so that a replica can resume"),
 	number("log-retention", "10800", 0, maxInt, Hot|CairnOnly|Automatic).
-		doc(topicReplication, "Seconds of log to keep so that a replica or a change feed can resume. 0 disables it"),
+		doc(topicReplication, "Seconds of log to keep for replicas and change feeds to resume. 0 disables it"),
 	boolean("log-deltas", "yes", Hot|CairnOnly).
 		doc(topicReplication, "Log only the changed part of a large value, which needs data format 4"),
 	number("repl-backlog-ttl", "3600", 0, maxLong, Hot|Ignored),
@@ -350,7 +350,7 @@ var replication = []*Directive{
 	choice("replication-compression", "auto", "auto yes no", Hot|CairnOnly).
 		doc(topicReplication, "Compress the replication stream. `auto`: only for replicas on other machines"),
 	memory("replication-max-held", "16gb", 0, maxLong, Hot|CairnOnly).derived(heldLogFor).
-		doc(topicReplication, "The maximum amount of log to retain for a lagging replica or change feed. 0 means unlimited"),
+		doc(topicReplication, "The maximum log to retain for a lagging replica or feed. 0 means unlimited"),
 	memory("rollback-max-size", unlimited, 0, maxLong, Hot|CairnOnly).
 		doc(topicReplication, "Disk space for saving the writes that a rollback discards. 0 only counts them"),
 	number("rollback-max-age", "0", 0, maxInt, Hot|CairnOnly).
