@@ -23,7 +23,6 @@ type compareCmd struct {
 	Source string `arg:"" help:"The server or cluster with the original data: PORT, HOST:PORT, redis://user@host:port, or rediss:// for TLS."`
 	Target string `arg:"" help:"The server or cluster with the copy."`
 
-	Match              []string      `sep:"none" placeholder:"PATTERN" help:"Compare only the keys that match this glob pattern, and no function libraries. Repeatable."`
 	Sample             *int          `placeholder:"N" help:"Compare a sample of about N keys of each side instead of all keys."`
 	TTLTolerance       time.Duration `name:"ttl-tolerance" default:"1s" help:"Accept expiry times that differ by up to this much."`
 	Settle             time.Duration `default:"2s" help:"Recheck a differing key for this long before reporting it."`
@@ -33,7 +32,7 @@ type compareCmd struct {
 	JSON               bool          `name:"json" help:"Print one JSON object per difference, then a summary."`
 	passwordFlag       `embed:"" set:"password_help=Authenticate with this password at addresses that are not URLs."`
 
-	Namespace remote.Namespace `placeholder:"TAG" help:"Expect the prefix {TAG} on the target's keys, and ignore its other keys and function libraries."`
+	scopeFlags `embed:"" group:"Selecting and renaming keys"`
 
 	SourceAccess sideFlags `embed:"" prefix:"source-" envprefix:"CAIRN_SOURCE_" group:"Source connection flags"`
 	TargetAccess sideFlags `embed:"" prefix:"target-" envprefix:"CAIRN_TARGET_" group:"Target connection flags"`
@@ -50,7 +49,7 @@ type sideFlags struct {
 
 // Help is shown by "cairn compare --help".
 func (compareCmd) Help() string {
-	return `Each side can be Redis, Valkey or Cairn: a standalone server, a replica or any node of a cluster. All databases and function libraries are compared by type, value and expiry time, and search indexes by name. Keys that differ are rechecked, so both sides can stay online. The exit code is 0 only if everything was verified to be equal.
+	return `Each side can be Redis, Valkey or Cairn: a standalone server, a replica or any node of a cluster. All databases and function libraries are compared by type, value and expiry time, and search indexes by name. With the flags that select or rename keys, the target's other keys are ignored. Keys that differ are rechecked, so both sides can stay online. The exit code is 0 only if everything was verified to be equal.
 
   cairn compare redis://10.0.0.5:6379 7000
   cairn compare redis://reader@10.0.0.5:6379 7000 --source-password-file reader.txt
@@ -94,7 +93,7 @@ func (c *compareCmd) Run(out *output, access *accessFlags) error {
 		}
 	}
 	result, err := compare.Run(ctx, source, target, opts)
-	if err == nil && len(c.Match) == 0 && c.Namespace == "" && !c.IgnoreIndexes {
+	if err == nil && !c.isScoped() && !c.IgnoreIndexes {
 		var missing []compare.Difference
 		missing, err = missingIndexes(ctx, source, target)
 		for _, d := range missing {
@@ -136,7 +135,7 @@ func missingIndexes(ctx context.Context, source, target compare.Server) (missing
 
 func (c *compareCmd) options() (compare.Options, error) {
 	opts := compare.Options{
-		Match: c.Match, TTLTolerance: c.TTLTolerance, Settle: c.Settle, Namespace: string(c.Namespace),
+		Scope: c.scope(), TTLTolerance: c.TTLTolerance, Settle: c.Settle,
 		IgnoreExtra: c.IgnoreExtra, IgnoreUnreplicated: c.IgnoreUnreplicated,
 	}
 	switch {
@@ -150,7 +149,7 @@ func (c *compareCmd) options() (compare.Options, error) {
 	default:
 		opts.Sample = *c.Sample
 	}
-	return opts, nil
+	return opts, c.checkScope()
 }
 
 // summarize prints the result, and returns an error unless both sides are equal.

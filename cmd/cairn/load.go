@@ -11,7 +11,6 @@ import (
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/cli/human"
 	"github.com/cairndb/cairn/cmd/cairn/internal/cli/progress"
-	"github.com/cairndb/cairn/cmd/cairn/internal/remote"
 	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/demo"
 	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/load"
 	"github.com/cairndb/cairn/server/wire"
@@ -20,7 +19,7 @@ import (
 type loadCmd struct {
 	File         []string `arg:"" optional:"" help:"The input: CSV, TSV, JSON, JSON Lines, Parquet, .xlsx, .zip or a directory of such files (see --key), the output of cairn export, an RDB file (dump.rdb), an append-only file or appendonlydir, or a file with one command per line (SET key value). It may be compressed with gzip or zstd. Omit it or use - for standard input. The target's address may precede it. --key and --dir accept several files."`
 	Demo         string   `placeholder:"SET" help:"Load a demo data set instead: packages (Debian's package index), gosource (the Go standard library's sources), or auto."`
-	Follow       string   `placeholder:"URL" env:"CAIRN_FOLLOW" help:"Copy a running Redis or Valkey (redis://user@host:port, rediss:// for TLS) and replicate its changes until Ctrl-C."`
+	Follow       []string `sep:"none" placeholder:"URL" env:"CAIRN_FOLLOW" help:"Copy a running Redis, Valkey or Cairn (redis://user@host:port, rediss:// for TLS) and apply its changes until Ctrl-C. Repeatable, for servers that share one keyspace."`
 	Scan         bool     `help:"With --follow: copy the keys once with SCAN and DUMP, for a source that rejects replication."`
 	Replace      bool     `help:"With --follow: first delete all keys and functions of the target. With --key: overwrite existing keys that contain the record's number, #{#}. With a file of commands: let its flushes and SWAPDB affect the target's other keys."`
 	Verify       bool     `hidden:"" help:"No effect: --follow always compares all keys."`
@@ -36,8 +35,10 @@ type loadCmd struct {
 
 	FollowLogin secondPassword `embed:"" prefix:"follow-" envprefix:"CAIRN_FOLLOW_" set:"server=the source of --follow"`
 
-	Namespace remote.Namespace `placeholder:"TAG" help:"Add the prefix {TAG} to all keys, for a namespace of cairn proxy. Flushes and --replace then delete only keys with that prefix."`
+	CursorFile        string `placeholder:"FILE" help:"With --follow from Cairn: save the progress in this file, and resume from it if it exists."`
+	ReverseCursorFile string `placeholder:"FILE" help:"With --follow into Cairn: at the cutover, save a --cursor-file with which the source can follow the target without a copy."`
 
+	scopeFlags   `embed:"" group:"Selecting and renaming keys"`
 	datasetFlags `embed:""`
 	offlineFlags `embed:""`
 }
@@ -49,6 +50,8 @@ func (loadCmd) Help() string {
 A table or a file of JSON documents needs --key, unless it has the columns key and value, as an export does. Without --key, the command lists the file's columns and suggests a key. If a key contains #{#} and exists, nothing is loaded unless --replace is set.
 
 To migrate from a running Redis or Valkey, start with --follow, wait for "live", stop the application and press Ctrl-C. The command compares all keys while it runs, and at the cutover those that have just changed; exit code 0 means that the application can start on the target. A second Ctrl-C aborts. For a rediss:// source, --cacert adds a CA, and --cert with --cert-key is the client certificate.
+
+The source can also be Cairn, and the target Redis or Valkey: that is the way back. With the flags that select or rename keys, only the target's keys with the resulting names must be absent, and flushes and --replace delete only those.
 
 With --dir, no server is involved: the command sorts the files and builds a new data directory, which is much faster. For a cluster, run it once per node with --node, and then the commands that it prints. Scripts, and most commands with keys in several slots, need an online load. To resume an interrupted load, run the same command on the same input. A server does not start on an incomplete directory.
 
@@ -63,6 +66,8 @@ With --dir, no server is involved: the command sorts the files and builds a new 
   cairn load /var/lib/redis/appendonlydir
   cairn load --follow redis://10.0.0.5:6379 --addr 127.0.0.1:7000
   cairn load --follow redis://mover@10.0.0.5:6379 --follow-password-file mover.txt
+  cairn load --follow redis://10.0.0.5:6379 --match 'bull:*' --rename 'bull:={bull}:'
+  cairn load --follow redis://127.0.0.1:7000 --addr 10.0.0.5:6379 --cursor-file back
   cairn load --dir /var/lib/cairn dump.rdb
   cairn load --dir /var/lib/cairn --node 1/3 shard1.rdb shard2.rdb
   printf 'SET a 1\nSET b 2\n' | cairn load --addr 127.0.0.1:6379`
@@ -73,16 +78,20 @@ func (c *loadCmd) Run(out *output, access *accessFlags) error {
 		return err
 	}
 	switch {
-	case (c.DryRun || c.JSON) && (c.Dir != "" || c.Follow != ""):
+	case (c.DryRun || c.JSON) && (c.Dir != "" || c.follows()):
 		return usageError("--dry-run and --json exclude --dir and --follow")
-	case c.wantsDataset() && (c.Follow != "" || c.Demo != "" || c.Commands || c.Limit != 0):
+	case c.wantsDataset() && (c.follows() || c.Demo != "" || c.Commands || c.Limit != 0):
 		return usageError("--key and its options exclude --commands, --demo, --limit and --follow (or CAIRN_FOLLOW)")
-	case c.Encoding != "" && (c.Follow != "" || c.Demo != ""):
+	case c.Encoding != "" && (c.follows() || c.Demo != ""):
 		return usageError("--encoding applies only to files")
 	case c.Encoding.Validate() != nil:
 		return exitError{exitUsage, c.Encoding.Validate()}
-	case c.Namespace != "" && (c.Dir != "" || c.Demo != "" || c.wantsDataset()):
-		return usageError("--namespace excludes --dir, --demo and --key")
+	case c.isScoped() && (c.Dir != "" || c.Demo != "" || c.wantsDataset()):
+		return usageError("--namespace, --source-namespace, --match and --rename exclude --dir, --demo and --key")
+	case c.checkScope() != nil:
+		return c.checkScope()
+	case c.CursorFile+c.ReverseCursorFile != "" && (!c.follows() || len(c.Follow) > 1 || c.Scan):
+		return usageError("--cursor-file and --reverse-cursor-file require one --follow, and exclude --scan")
 	case c.Dir != "":
 		return c.advise(out, wire.Access{}, c.build(out))
 	case c.Node != "" || c.Memory != "" || c.Config != "":
@@ -90,7 +99,7 @@ func (c *loadCmd) Run(out *output, access *accessFlags) error {
 	case len(c.File) > 1 && !c.wantsDataset():
 		return usageError("several files require --dir or --key; otherwise load them into a running node one at a time")
 	}
-	if c.Follow != "" && (len(c.File) > 0 || c.Demo != "") {
+	if c.follows() && (len(c.File) > 0 || c.Demo != "") {
 		return usageError("specify only one of a file, --demo and --follow (or CAIRN_FOLLOW)")
 	}
 	settings := access.with(c.Password)
@@ -103,7 +112,7 @@ func (c *loadCmd) Run(out *output, access *accessFlags) error {
 	if c.Verify && c.NoVerify {
 		return usageError("--verify excludes --no-verify")
 	}
-	if c.Follow != "" {
+	if c.follows() {
 		return c.migrate(out, settings)
 	}
 	switch {
@@ -194,7 +203,7 @@ func (c *loadCmd) load(out *output, l *load.Loader, in *input) error {
 	}
 	in.left.AllowPartial, in.left.Chunks = c.Partial, l.ReplacesKeys()
 	bar := progress.NewBar(out.stderr, in.label, "records", in.size)
-	l.Input, l.Namespace, l.Overwrite = &in.left, c.Namespace, c.Overwrite
+	l.Input, l.Scope, l.Overwrite = &in.left, c.scope(), c.Overwrite
 	l.OnProblem = func(text string) { bar.Println("  " + text) }
 	loaded, failed, err := run(in.each, func(done int64) {
 		if in.sent != nil {

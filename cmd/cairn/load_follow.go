@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"path/filepath"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -21,25 +22,42 @@ func (c *loadCmd) losses(out *output) *loss.Policy {
 	return out.policy(map[loss.Option]bool{loss.NoVerify: c.NoVerify, loss.Partial: c.Partial, loss.Replace: c.Replace})
 }
 
-// migrate copies a running server.
-func (c *loadCmd) migrate(out *output, access wire.Access) error {
-	source, err := access.ParseURL(c.Follow)
-	if err != nil {
-		return usageError("--follow: %w", err)
+// follows reports whether a source is named. An empty CAIRN_FOLLOW names none.
+func (c *loadCmd) follows() bool { return len(c.Follow) > 1 || len(c.Follow) == 1 && c.Follow[0] != "" }
+
+// migrate copies running servers.
+func (c *loadCmd) migrate(out *output, access wire.Access) (err error) {
+	switch {
+	case len(c.Follow) > 1 && (c.Scan || c.NoVerify):
+		return usageError("several sources exclude --scan and --no-verify, because the comparison finds the keys that two of them have")
+	case c.CursorFile != "" && filepath.Clean(c.CursorFile) == filepath.Clean(c.ReverseCursorFile):
+		return usageError("--cursor-file and --reverse-cursor-file must differ")
 	}
-	if err := c.FollowLogin.override(out, &source.Password, &source.Source); err != nil {
+	var login wire.Endpoint // a password from a prompt or a pipe can be read only once
+	if err := c.FollowLogin.override(out, &login.Password, &login.Source); err != nil {
 		return err
 	}
-	source.Pin = new(wire.Pin)
+	sources := make([]wire.Endpoint, len(c.Follow))
+	for i, url := range c.Follow {
+		if sources[i], err = access.ParseURL(url); err != nil {
+			return usageError("--follow: %w", err)
+		}
+		if sources[i].Pin = new(wire.Pin); login.Password != "" {
+			sources[i].Password, sources[i].Source = login.Password, login.Source
+		}
+	}
 	addr, err := c.target(access)
 	if err != nil {
 		return err
 	}
-	m := &load.Migration{Source: source, Target: access.Endpoint(addr), Replace: c.Replace, Namespace: c.Namespace, Loss: c.losses(out)}
+	m := &load.Migration{
+		Source: sources[0], Target: access.Endpoint(addr), Replace: c.Replace, Scope: c.scope(), Loss: c.losses(out),
+		CursorFile: c.CursorFile, ReverseCursorFile: c.ReverseCursorFile,
+	}
 	if c.Scan {
 		return scanSource(m, out)
 	}
-	return followSource(m, out)
+	return followSources(m, sources[1:], out)
 }
 
 func scanSource(m *load.Migration, out *output) error {
@@ -56,9 +74,9 @@ func scanSource(m *load.Migration, out *output) error {
 	return nil
 }
 
-// followSource keeps a live copy until the first signal, which starts the cutover. A second signal
+// followSources keeps a live copy until the first signal, which starts the cutover. A second signal
 // aborts, and so does one that arrives before the copy has started.
-func followSource(m *load.Migration, out *output) error {
+func followSources(m *load.Migration, others []wire.Endpoint, out *output) error {
 	signals := make(chan os.Signal, 2)
 	signal.Notify(signals, syscall.SIGINT, syscall.SIGTERM)
 	defer signal.Stop(signals)
@@ -82,7 +100,7 @@ func followSource(m *load.Migration, out *output) error {
 	}()
 	screen := progress.NewStatus(out.stderr)
 	m.Log = screen.Printf
-	session, err := m.Follow(ctx)
+	session, err := m.Follow(ctx, others...)
 	if err != nil {
 		return err
 	}
@@ -91,16 +109,20 @@ func followSource(m *load.Migration, out *output) error {
 	if err := session.Cutover(); err != nil {
 		return err
 	}
+	names := m.Source.String()
+	for _, source := range others {
+		names += " and " + source.String()
+	}
 	if m.Loss.Accepts(loss.NoVerify) {
-		fmt.Fprintf(out.stdout, "The target has replayed all writes that %s had at the cutover.\n", m.Source)
+		fmt.Fprintf(out.stdout, "The target has replayed all writes that %s had at the cutover.\n", names)
 	} else {
-		fmt.Fprintf(out.stdout, "The target has all data that %s had at the cutover.\n", m.Source)
+		fmt.Fprintf(out.stdout, "The target has all data that %s had at the cutover.\n", names)
 	}
 	return nil
 }
 
 // showSession shows the state of a session until it fails or the cutover is requested.
-func showSession(screen *progress.Status, session *load.Session, cutover <-chan struct{}) {
+func showSession(screen *progress.Status, session *load.Live, cutover <-chan struct{}) {
 	defer screen.End()
 	tick := time.NewTicker(200 * time.Millisecond)
 	defer tick.Stop()

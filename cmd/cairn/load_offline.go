@@ -35,7 +35,7 @@ const minLoadMemory = 64 << 20
 
 // build runs an offline load.
 func (c *loadCmd) build(out *output) error {
-	if c.Addr != "" || c.Follow != "" || c.Demo != "" || c.Limit != 0 || c.Scan || c.Replace && c.wantsDataset() || c.Verify || c.NoVerify {
+	if c.Addr != "" || c.follows() || c.Demo != "" || c.Limit != 0 || c.Scan || c.Replace && c.wantsDataset() || c.Verify || c.NoVerify {
 		return usageError("--dir loads files without a server, so it excludes --addr, --demo, --follow (or CAIRN_FOLLOW) and their options")
 	}
 	o, conf, err := c.bulkOptions()

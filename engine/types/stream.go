@@ -408,6 +408,9 @@ func (s *Stream) NodeCount() uint64 { return s.nodes }
 
 // SetIDs implements XSETID. The caller must have validated the arguments against the entries.
 func (s *Stream) SetIDs(last, maxDeleted StreamID, added uint64) {
+	if last != s.last { // a consumer could not tell this from entries that it has yet to receive
+		s.txn.LogAsReplaced(s.key)
+	}
 	s.last, s.maxDeleted, s.added = last, maxDeleted, added
 	s.markDirty()
 }

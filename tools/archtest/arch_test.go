@@ -50,7 +50,7 @@ var ranks = map[string]int{
 	"engine/internal/storefs":       20,
 	"engine/internal/compaction":    20,
 	"engine/internal/erase":         21,
-	"engine/erasetest":              120, // shared by tests
+	"engine/erasetest":              121, // shared by tests
 	"engine/internal/lsm":           22,
 	"engine/internal/arena":         10,
 	"engine/internal/derived":       10,
@@ -99,12 +99,12 @@ var ranks = map[string]int{
 	"engine/types/internal/grid":    43,
 	"engine/types/internal/paged":   42,
 	"engine/types/series/chunk":     0,
-	"engine/types/typetest":         120, // shared by tests
+	"engine/types/typetest":         121, // shared by tests
 	"engine/search/source":          46,
 	"engine/search/plan":            25,
 	"engine/search/index":           47,
 	"engine/search":                 48,
-	"engine/search/searchtest":      120, // shared by tests
+	"engine/search/searchtest":      121, // shared by tests
 	"engine/search/expr":            1,
 	"engine/search/aggregate":       7,
 	"engine/rdb":                    50,
@@ -155,8 +155,8 @@ var ranks = map[string]int{
 	"server":                              110,
 	"server/metrics":                      110,
 
-	"cmd/cairn":                                 119,
-	"cmd/cairn/internal/console":                117,
+	"cmd/cairn":                                 120,
+	"cmd/cairn/internal/console":                119,
 	"cmd/cairn/internal/proxy":                  112,
 	"cmd/cairn/compare":                         112,
 	"cmd/cairn/internal/remote":                 111,
@@ -173,10 +173,10 @@ var ranks = map[string]int{
 	"cmd/cairn/internal/operate/layout":         112,
 	"cmd/cairn/internal/operate/placement":      111,
 	"cmd/cairn/internal/operate/kube":           111,
-	"cmd/cairn/internal/transfer/demo":          115,
+	"cmd/cairn/internal/transfer/demo":          117,
 	"cmd/cairn/internal/transfer/changes":       115,
-	"cmd/cairn/internal/transfer/load/bulk":     115,
-	"cmd/cairn/internal/transfer/load":          114,
+	"cmd/cairn/internal/transfer/load/bulk":     117,
+	"cmd/cairn/internal/transfer/load":          116,
 	"cmd/cairn/internal/transfer/export":        114,
 	"cmd/cairn/internal/transfer/export/table":  113,
 	"cmd/cairn/internal/transfer/keytool":       113,
@@ -187,8 +187,8 @@ var ranks = map[string]int{
 	"cmd/cairn/internal/transfer/datatype":      111,
 	"cmd/cairn/internal/transfer/slotshare":     111,
 	"cmd/cairn/internal/transfer/textfile":      111,
-	"cmd/cairn/internal/backup/keyhistory":      116,
-	"cmd/cairn/internal/backup/restore":         115,
+	"cmd/cairn/internal/backup/keyhistory":      118,
+	"cmd/cairn/internal/backup/restore":         117,
 	"cmd/cairn/internal/backup/namedbackup":     114,
 	"cmd/cairn/internal/cli/client":             113,
 	"cmd/cairn/internal/cli/progress":           112,
@@ -199,15 +199,15 @@ var ranks = map[string]int{
 	"cmd/cairn/internal/cli/shell":              110,
 	"cmd/cairn/internal/cli/timespec":           111,
 
-	"cmd/cairn/internal/node/sim":   120, // used only by tests
-	"tools/":                        120,
-	"replication/backup/buckettest": 120, // shared by tests
-	"bench":                         120,
-	"bench/":                        120,
+	"cmd/cairn/internal/node/sim":   121, // used only by tests
+	"tools/":                        121,
+	"replication/backup/buckettest": 121, // shared by tests
+	"bench":                         121,
+	"bench/":                        121,
 }
 
 // toolRank is the rank of test support, tools and benchmarks, which may import each other.
-const toolRank = 120
+const toolRank = 121
 
 const programs = "cmd/cairn/internal/"
 

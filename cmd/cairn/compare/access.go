@@ -34,6 +34,11 @@ func CheckAccess(ctx context.Context, source, target Server, opts Options, sourc
 				reads = append(reads, name+" @")
 			}
 		}
+		if !opts.Scope.IsPartial() {
+			if _, err := c.libraries(); err != nil {
+				return err
+			}
+		}
 		if err := c.checkAccess(reads); err != nil {
 			return err
 		}
@@ -43,9 +48,6 @@ func CheckAccess(ctx context.Context, source, target Server, opts Options, sourc
 
 func (c *client) checkAccess(reads []string) error {
 	l := c.layout.Load()
-	if _, err := c.libraries(); err != nil {
-		return err
-	}
 	if l.cluster {
 		if _, err := c.importers(l); err != nil {
 			return err
@@ -73,7 +75,8 @@ func (c *client) checkAccess(reads []string) error {
 // probeReads checks that a node allows commands, and reports whether it restricts their keys.
 func (c *client) probeReads(addr string, reads []string) (someKeys bool, err error) {
 	for _, read := range reads {
-		args := strings.Fields(strings.Replace(read, "@", c.namespace.Key(probeKey), 1))
+		args := strings.Fields(read)
+		args[slices.Index(args, "@")] = c.keys.Prefixes()[0] + probeKey
 		v, err := c.call(addr, 0, args...)
 		switch denied := wire.IsReply(v.Err(), "NOPERM"); {
 		case err != nil:
@@ -95,8 +98,8 @@ func (c *client) probeKeys(addr string, db int, each bool) error {
 			return err
 		}
 		var requests []*request
-		for _, name := range c.namespace.Names(v.Elems[1].Strings()) {
-			key := c.namespace.Key(name)
+		for _, name := range c.keys.Names(v.Elems[1].Strings()) {
+			key := c.keys.Key(name)
 			requests = append(requests, &request{key: key, args: []string{"GETRANGE", key, "0", "0"}})
 		}
 		if cursor = v.Elems[0].Text; len(requests) > 0 {

@@ -31,9 +31,9 @@ var fatalErrors = []string{"NOPERM", "NOAUTH", "LOADING", "MASTERDOWN"}
 // side is the source or the target.
 type side struct {
 	Server
-	role      string
-	namespace remote.Namespace
-	layout    atomic.Pointer[layout]
+	role   string
+	keys   remote.Side
+	layout atomic.Pointer[layout]
 }
 
 // request is a command about one key, and its reply.

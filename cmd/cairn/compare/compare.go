@@ -21,7 +21,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/cairndb/cairn/server/glob"
+	"github.com/cairndb/cairn/cmd/cairn/internal/remote"
 	"github.com/cairndb/cairn/server/wire"
 )
 
@@ -50,18 +50,19 @@ type Options struct {
 	// Sample limits the comparison to about this many keys of each side, and to the length and the
 	// first pages of large values. 0 compares everything.
 	Sample int
-	// Match limits the comparison to the keys that match any of these glob patterns, and excludes
-	// function libraries.
-	Match []string
+	// Scope selects the keys, and gives them their names on the target. The target's other keys are
+	// ignored, and unless the scope is zero, so are its other function libraries. A partial scope
+	// excludes all libraries. Keys and Difference have the source's names.
+	Scope remote.Scope
+	// Peers are further sources of the target, whose keys are ignored. The source must have none of
+	// them; see ErrCollision.
+	Peers []Server
 	// Keys, unless nil, limits the comparison to the keys with these names, in all databases.
 	Keys []string
 	// SkipFunctions excludes function libraries.
 	SkipFunctions bool
 	// SkipEntries excludes the entries of streams, but not their consumer groups.
 	SkipEntries bool
-	// Namespace is a prefix "{TAG}", without glob characters, that the keys have on the target. Its
-	// other keys and function libraries are ignored. Match and Difference omit the prefix.
-	Namespace string
 	// TTLTolerance is the largest accepted difference between two expiry times.
 	TTLTolerance time.Duration
 	// IgnoreExtra accepts keys and function libraries that exist only in the target.
@@ -84,7 +85,6 @@ type Options struct {
 type comparison struct {
 	opts           Options
 	source, target *side
-	patterns       []glob.Pattern
 	seed           maphash.Seed
 
 	mu       sync.Mutex
@@ -107,17 +107,13 @@ func Run(ctx context.Context, source, target Server, opts Options) (Result, erro
 
 func newComparison(source, target Server, opts Options) *comparison {
 	opts.Settle = cmp.Or(opts.Settle, DefaultSettle)
-	c := &comparison{
+	return &comparison{
 		opts:     opts,
-		source:   &side{Server: source, role: roles[src]},
-		target:   &side{Server: target, role: roles[dst], namespace: opts.namespace(dst)},
+		source:   &side{Server: source, role: roles[src], keys: opts.Scope.Source()},
+		target:   &side{Server: target, role: roles[dst], keys: opts.Scope.Target()},
 		seed:     maphash.MakeSeed(),
 		reported: map[uint64]struct{}{},
 	}
-	for _, pattern := range opts.Match {
-		c.patterns = append(c.patterns, glob.CompileKeys(pattern))
-	}
-	return c
 }
 
 func (c *comparison) run(ctx context.Context) error {
@@ -126,7 +122,7 @@ func (c *comparison) run(ctx context.Context) error {
 	if err := control.connect(); err != nil {
 		return err
 	}
-	if len(c.patterns) == 0 && !c.opts.SkipFunctions {
+	if !c.opts.Scope.IsPartial() && !c.opts.SkipFunctions {
 		if err := control.compareFunctions(); err != nil {
 			return err
 		}
@@ -152,15 +148,6 @@ func (c *comparison) run(ctx context.Context) error {
 		return c.enumerate(ctx, c.target, batches)
 	})
 	return group.Wait()
-}
-
-func (c *comparison) matches(key string) bool {
-	for i := range c.patterns {
-		if c.patterns[i].Match([]byte(key)) {
-			return true
-		}
-	}
-	return len(c.patterns) == 0
 }
 
 func (c *comparison) count(keys int) {

@@ -248,9 +248,9 @@ func TestSelection(t *testing.T) {
 	}{
 		{Options{}, 1504, 1504, []string{"missing b:1", "extra b:2", "missing c:1", "missing d:1"}},
 		{Options{Sample: 5000}, 1504, 1504, []string{"missing b:1", "extra b:2", "missing c:1", "missing d:1"}},
-		{Options{Match: []string{"a:*"}}, 1500, 1500, nil},
-		{Options{Match: []string{"b:*", "c:*"}}, 3, 3, []string{"missing b:1", "extra b:2", "missing c:1"}},
-		{Options{Match: []string{"a:*"}, Sample: 100}, 90, 100, nil},
+		{Options{Scope: remote.Scope{Match: []string{"a:*"}}}, 1500, 1500, nil},
+		{Options{Scope: remote.Scope{Match: []string{"b:*", "c:*"}}}, 3, 3, []string{"missing b:1", "extra b:2", "missing c:1"}},
+		{Options{Scope: remote.Scope{Match: []string{"a:*"}}, Sample: 100}, 90, 100, nil},
 	} {
 		test.opts.Settle = quick
 		result := mustRun(t, server(source), server(target), test.opts)
@@ -288,7 +288,7 @@ func TestFunctions(t *testing.T) {
 	send(t, source, load("same", "1"), load("changed", "1"), load("lost", "1"))
 	send(t, target, load("same", "1"), load("changed", "2"), load("added", "1"))
 	wantKeys(t, mustRun(t, server(source), server(target), Options{Settle: quick}), "value changed", "missing lost", "extra added")
-	wantKeys(t, mustRun(t, server(source), server(target), Options{Match: []string{"*"}}))
+	wantKeys(t, mustRun(t, server(source), server(target), Options{Scope: remote.Scope{Match: []string{"*"}}}))
 }
 
 func TestUnknownTypeIsUnverified(t *testing.T) {

@@ -153,11 +153,15 @@ func (e *enumerator) scan(addr string, db int, slots *slotSet, limit int) error 
 	if err != nil {
 		return err
 	}
-	namespace := e.client.namespace
-	first, last := namespace.Cursors(cn.Conn.Conn)
+	side, scope := &e.client.keys, &e.opts.Scope
+	first, last := side.Cursors(cn.Conn.Conn)
 	args := []string{"SCAN", itoa(first), "COUNT", strconv.Itoa(batchKeys)}
-	if len(e.opts.Match) == 1 {
-		args = append(args, "MATCH", namespace.Key(e.opts.Match[0]))
+	switch {
+	case len(scope.Match) != 1:
+	case e.client.side == e.source:
+		args = append(args, "MATCH", scope.SourceNamespace.Key(scope.Match[0]))
+	case len(scope.Renames) == 0:
+		args = append(args, "MATCH", scope.Namespace.Key(scope.Match[0]))
 	}
 	for {
 		v, err := e.client.must(addr, db, args...)
@@ -167,8 +171,8 @@ func (e *enumerator) scan(addr string, db int, slots *slotSet, limit int) error 
 		if len(v.Elems) != 2 {
 			return e.client.failure(addr, errors.New("SCAN: unexpected reply"))
 		}
-		found := slices.DeleteFunc(namespace.Names(v.Elems[1].Strings()), func(key string) bool {
-			return slots != nil && !slots[slotOf(namespace.Key(key))] || !e.matches(key)
+		found := slices.DeleteFunc(side.Names(v.Elems[1].Strings()), func(name string) bool {
+			return slots != nil && !slots[slotOf(side.Key(name))]
 		})
 		found = found[:min(len(found), limit)]
 		limit -= len(found)
@@ -214,11 +218,11 @@ func (e *enumerator) sample() (sampled bool, err error) {
 		for db, n := range counts[i] {
 			quota := 1 + int(float64(e.opts.Sample-1)*float64(n)/float64(total))
 			switch {
-			case e.client.namespace != "": // the counts include the keys outside it
+			case e.client.keys.Prefix() != "": // the counts include the keys without it
 				err = e.scan(addr, db, nil, e.opts.Sample)
 			// RANDOMKEY cannot filter, and returns many duplicates if the sample is a large share
 			// of the keys.
-			case len(e.patterns) > 0 || int64(quota) > n/4:
+			case !e.opts.Scope.IsZero() || int64(quota) > n/4:
 				err = e.scan(addr, db, nil, quota)
 			default:
 				err = e.randomKeys(addr, db, quota)

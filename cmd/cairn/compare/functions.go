@@ -74,7 +74,7 @@ func (w *worker) diffLibraries(libraries [2]map[string]*library) (differences []
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(libraries[dst])) {
-		if libraries[src][name] == nil && !w.opts.IgnoreExtra && w.opts.Namespace == "" {
+		if libraries[src][name] == nil && !w.opts.IgnoreExtra && w.opts.Scope.IsZero() {
 			differences = append(differences, Difference{Kind: Extra, Library: name, Detail: "only in the target"})
 		}
 	}

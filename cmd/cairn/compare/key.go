@@ -194,11 +194,14 @@ func (p *probe) both(commands ...command) ([2][]wire.Value, *finding) {
 // finding; usually the key was replaced meanwhile, and the recheck succeeds.
 func (p *probe) ask(commands [2][]command) (replies [2][]wire.Value, f *finding) {
 	for side := range commands {
-		n := p.opts.namespace(side)
+		key := p.opts.key(side, p.key)
 		p.pending[side] = make([]request, len(commands[side]))
 		allowance := p.newAllowance()
 		for i, args := range commands[side] {
-			p.pending[side][i] = request{key: n.Key(p.key), args: storedCommand(n, args), allowance: allowance}
+			if key != p.key {
+				args = storedCommand(key, args)
+			}
+			p.pending[side][i] = request{key: key, args: args, allowance: allowance}
 		}
 	}
 	if !p.yield(struct{}{}) {
@@ -213,8 +216,8 @@ func (p *probe) ask(commands [2][]command) (replies [2][]wire.Value, f *finding)
 			if r.reply.IsError() && !optional(r.args[0], r.reply) {
 				return replies, &finding{Unverified, roles[side] + ": " + replyError(r.args[0], r.reply).Error()}
 			}
-			if r.args[0] == "TS.INFO" {
-				stripLinks(p.opts.namespace(side), r.reply)
+			if r.args[0] == "TS.INFO" && side == dst {
+				translateLinks(&p.opts.Scope, r.reply)
 			}
 			replies[side][i] = r.reply
 		}

@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cairndb/cairn/cmd/cairn/internal/remote"
 	"github.com/cairndb/cairn/server/wire"
 	"github.com/cairndb/cairn/tools/poll"
 	"github.com/cairndb/cairn/tools/testnode"
@@ -71,7 +72,7 @@ func TestChangingKeys(t *testing.T) {
 	run := func(key, trigger string, settle time.Duration, hook func(call int64)) Result {
 		var calls atomic.Int64
 		hooked := before(target, trigger, func(string) { hook(calls.Add(1)) })
-		return mustRun(t, server(source), hooked, Options{Match: []string{key}, Settle: settle})
+		return mustRun(t, server(source), hooked, Options{Scope: remote.Scope{Match: []string{key}}, Settle: settle})
 	}
 
 	exec(t, source, "SET lagging 2")
@@ -121,7 +122,7 @@ func TestReadsAreBounded(t *testing.T) {
 				afterRead:   func(n int) { mu.Lock(); read += n; largestRead = max(largestRead, read); mu.Unlock() },
 			}
 		})
-		wantKeys(t, mustRun(t, measured, server(target), Options{Match: []string{pattern}}))
+		wantKeys(t, mustRun(t, measured, server(target), Options{Scope: remote.Scope{Match: []string{pattern}}}))
 		return roundTrips, largestRead
 	}
 	for pattern, limit := range map[string]int{
@@ -133,7 +134,7 @@ func TestReadsAreBounded(t *testing.T) {
 		}
 	}
 	exec(t, target, "SETRANGE large:string 6000000 y")
-	sample := Options{Match: []string{"large:string"}, Sample: 1000, Settle: quick}
+	sample := Options{Scope: remote.Scope{Match: []string{"large:string"}}, Sample: 1000, Settle: quick}
 	if result := mustRun(t, server(source), server(target), sample); !result.Equal() || !result.Sampled {
 		t.Errorf("a sample must skip the end of a large value, and report that: %s", result)
 	}

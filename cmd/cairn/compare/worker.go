@@ -34,6 +34,7 @@ type worker struct {
 	*comparison
 	ctx     context.Context
 	clients [2]*client
+	peers   *Presence
 
 	suspects     map[int][]*suspect // by database
 	suspectBytes int
@@ -53,11 +54,13 @@ func (c *comparison) newWorker(ctx context.Context) *worker {
 		comparison: c,
 		ctx:        ctx,
 		clients:    [2]*client{newClient(ctx, c.source), newClient(ctx, c.target)},
+		peers:      NewPresence(ctx, c.opts.Peers...),
 		suspects:   map[int][]*suspect{},
 	}
 }
 
 func (w *worker) close() {
+	w.peers.Close()
 	for _, c := range w.clients {
 		c.close()
 	}
@@ -79,7 +82,15 @@ func (w *worker) run(batches <-chan batch) error {
 
 func (w *worker) compareBatch(b batch) (err error) {
 	if b.extraOnly {
-		if b.keys, err = w.absentFromSource(b.db, b.keys); err != nil {
+		if _, b.keys, err = w.clients[src].partition(b.db, b.keys); err != nil {
+			return err
+		}
+	}
+	if b.keys, err = w.withoutPeerKeys(b.db, b.keys); err != nil {
+		return err
+	}
+	for _, name := range b.keys {
+		if err := w.opts.Scope.Check(name); err != nil {
 			return err
 		}
 	}
@@ -97,21 +108,6 @@ func (w *worker) compareBatch(b batch) (err error) {
 	}
 	w.count(len(b.keys))
 	return nil
-}
-
-func (w *worker) absentFromSource(db int, keys []string) ([]string, error) {
-	requests := make([]*request, len(keys))
-	for i, key := range keys {
-		requests[i] = &request{key: key, args: []string{"EXISTS", key}}
-	}
-	var absent []string
-	err := w.clients[src].do(db, requests)
-	for _, r := range requests {
-		if r.reply.Int() != 1 {
-			absent = append(absent, r.key)
-		}
-	}
-	return absent, err
 }
 
 // settle rechecks the suspects until each one has matched or has been reported.

@@ -33,8 +33,22 @@ type Options struct {
 	Once bool
 	// Resync scans the slots of a shard whose position is too old, instead of failing.
 	Resync bool
+	// Payloads delivers a value that the node has sent as a DUMP payload in that form.
+	Payloads bool
+	// Interval is the longest time between two checkpoints; defaultInterval if it is 0.
+	Interval time.Duration
+	// Stale, if set, returns keys that the consumer wants to receive again. Each gets an OpSet or an
+	// OpDelete, or is covered by a resync. Stale is called between events, and directly before each
+	// checkpoint, whose cursor remembers the keys.
+	Stale func() []Key
 	// Logf, if set, reports that the feed is waiting for a node.
 	Logf func(format string, args ...any)
+}
+
+// Key identifies a key. Its name does not include Selection.Namespace.
+type Key struct {
+	DB   int
+	Name string
 }
 
 // Selection specifies the keys of a feed. A cursor is valid only for its own selection.
@@ -52,6 +66,9 @@ var (
 	ErrTooOld        = errors.New("the cursor is too old")
 )
 
+// ErrUnavailable means that the feed has given up waiting for a node. A later attempt can succeed.
+var ErrUnavailable = errors.New("the source is unavailable")
+
 // Op is the kind of an Event.
 type Op string
 
@@ -68,9 +85,9 @@ const (
 
 // The reasons for a resync, besides those that a node reports.
 const (
-	reasonStart    wire.ResyncReason = "start"
-	reasonDiverged wire.ResyncReason = "diverged"
-	reasonTooOld   wire.ResyncReason = "too-old"
+	ReasonStart    wire.ResyncReason = "start"
+	ReasonDiverged wire.ResyncReason = "diverged"
+	ReasonTooOld   wire.ResyncReason = "too-old"
 )
 
 // Event is a line of the feed.
@@ -83,16 +100,30 @@ type Event struct {
 	Record *record.Record
 	Update *record.Update
 	Head   *int64
+	// Payload is the value of an OpSet if Record lacks it; see Options.Payloads. Length is then the
+	// number of elements of a list that has a Head.
+	Payload string
+	Length  int64
+	// Exact is set for an OpUpdate that leaves the value as it was at one instant. Otherwise, the
+	// update can describe the value's length and its last ID ahead of its elements.
+	Exact bool
+	// Written is set if the event reports a write, as opposed to a resync or Options.Stale.
+	Written bool
 
 	// Slots and DB are the scope of OpResync and OpResynced. DB may be wire.AllDatabases.
 	Slots  slotmap.Range
 	DB     int
 	Reason wire.ResyncReason
 
-	// Cursor, Consistent and Lag belong to OpCheckpoint.
+	// The other fields belong to OpCheckpoint.
 	Cursor     string
 	Consistent bool
 	Lag        time.Duration
+	// Resyncing is set while a resync is in progress or has yet to begin.
+	Resyncing bool
+	// CompleteUntil is a time on this process's clock. The events so far cover all writes that were
+	// acknowledged before it. It is zero while some slots or stale keys have yet to be read.
+	CompleteUntil time.Time
 }
 
 // Follow calls emit with each event, from the calling goroutine, until ctx ends or emit fails. It

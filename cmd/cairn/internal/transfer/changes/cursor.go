@@ -111,7 +111,7 @@ func (f *follower) resume(cursor string) error {
 			sh.requestScan(p.Reason, p.DB, (*slotmap.Set)(&p.Slots))
 		}
 		for _, p := range stored.Partial {
-			k := &key{db: p.DB, name: string(p.Name), slot: keys.Slot(p.Name), typ: p.Type, expireAt: p.ExpireAt, bytes: p.Bytes}
+			k := &key{db: p.DB, name: string(p.Name), slot: keys.Slot(p.Name), typ: p.Type, expireAt: p.ExpireAt, bytes: p.Bytes, unknown: p.Type == ""}
 			sh.partial = remember(sh.partial, k)
 			sh.postpone(k)
 		}

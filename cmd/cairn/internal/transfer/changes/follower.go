@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/cairndb/cairn/cluster/slotmap"
+	"github.com/cairndb/cairn/cmd/cairn/internal/remote"
 	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/keytool"
 	"github.com/cairndb/cairn/engine/wake"
 	"github.com/cairndb/cairn/server/wire"
@@ -20,10 +21,10 @@ const (
 	// and each checkpoint serve many writes. A cursor grows with the shards, so the time does too.
 	roundInterval    = 10 * time.Millisecond
 	perShardInterval = time.Millisecond
-	// blockTime is how long an idle request waits, and the time between idle checkpoints.
-	blockTime = 500 * time.Millisecond
+	// defaultInterval is how long an idle request waits, and the time between idle checkpoints.
+	defaultInterval = 500 * time.Millisecond
 	// overdueTime is the wait for a reply after which its node may have been replaced.
-	overdueTime       = 2 * blockTime
+	overdueTime       = 2 * defaultInterval
 	discoveryInterval = 100 * time.Millisecond
 	// quietWait is how long the feed waits for a node before it reports that, and maxWait how long
 	// it waits at its start and with Options.Once.
@@ -68,6 +69,7 @@ type follower struct {
 }
 
 func newFollower(e wire.Endpoint, o Options, emit func(*Event) error) (*follower, error) {
+	o.Interval = cmp.Or(o.Interval, defaultInterval)
 	f := &follower{
 		Options: o, endpoint: e, emit: emit, args: o.args(o.Databases), selection: o.digest(), wanted: o.slots(),
 		shards: map[string]*shard{}, known: []string{e.Addr}, links: map[string]*link{}, results: make(chan result),
@@ -90,7 +92,9 @@ func (f *follower) close() {
 
 func (f *follower) run(ctx context.Context) error {
 	t, err := f.topology(ctx, f.endpoint.Addr)
-	if err != nil {
+	if err != nil && remote.Classify(err) != remote.Final {
+		return fmt.Errorf("%w: %w", ErrUnavailable, err)
+	} else if err != nil {
 		return err
 	}
 	for i := range t.Shards {
@@ -160,6 +164,7 @@ func (f *follower) sendAll() {
 	if !f.started && !f.isResumed() {
 		return
 	}
+	f.takeStale()
 	for _, l := range f.links {
 		sh := l.shard
 		if l.busy {
@@ -173,7 +178,7 @@ func (f *follower) sendAll() {
 			}
 			options = append(options, "SCAN", strconv.FormatUint(l.step.next, 10), strconv.FormatUint(l.step.end(), 10))
 		case len(sh.pending) == 0 && sh.exact:
-			wait := blockTime
+			wait := f.Interval
 			if len(sh.deferred) > 0 {
 				wait = min(wait, time.Until(sh.nextLarge))
 			}
@@ -211,7 +216,7 @@ func (f *follower) watch(ctx context.Context) error {
 	cause := cmp.Or(f.lastErr, errors.New("they are unassigned or being migrated, or their primary is slow"))
 	switch {
 	case waited > maxWait && (f.Once || !f.started):
-		return fmt.Errorf("no changes of %d slots have arrived for %v: %w", n, maxWait, cause)
+		return fmt.Errorf("%w: no changes of %d slots have arrived for %v: %w", ErrUnavailable, n, maxWait, cause)
 	case waited > quietWait && !f.reported && f.Logf != nil:
 		f.reported = true
 		f.Logf("waiting for the changes of %d slots: %v", n, cause)
@@ -232,12 +237,29 @@ func (f *follower) everyShard(fn func(*shard) bool) bool {
 
 func (f *follower) done() bool { return f.started && f.everyShard((*shard).done) }
 
+// completeUntil returns Event.CompleteUntil.
+func (f *follower) completeUntil() time.Time {
+	earliest := time.Now()
+	complete := f.everyShard(func(sh *shard) bool {
+		if sh.completeUntil.Before(earliest) {
+			earliest = sh.completeUntil
+		}
+		return len(sh.pending) == 0 && sh.lost == ""
+	})
+	if !complete {
+		return time.Time{}
+	}
+	return earliest
+}
+
 func (f *follower) checkpoint() error {
-	e := &Event{Op: OpCheckpoint, Cursor: f.cursor(), Consistent: f.everyShard((*shard).consistent)}
+	f.takeStale()
+	e := &Event{Op: OpCheckpoint, Cursor: f.cursor(), Consistent: f.everyShard((*shard).consistent), CompleteUntil: f.completeUntil()}
 	if !f.waitingSince.IsZero() {
 		e.Lag = time.Since(f.waitingSince)
 	}
 	for _, sh := range f.shards {
+		e.Resyncing = e.Resyncing || len(sh.pending) > 0 || sh.lost != ""
 		if e.Lag = max(e.Lag, sh.lag); !sh.repliedAt.IsZero() && time.Since(sh.repliedAt) > overdueTime {
 			e.Lag = max(e.Lag, sh.lag+time.Since(sh.repliedAt))
 		}

@@ -69,8 +69,15 @@ func (f *follower) readDeferred(ctx context.Context, l *link) error {
 		return nil
 	}
 	sh.exact = false
+	if err := f.readStale(l); err != nil {
+		return err
+	}
 	for name, k := range sh.deferred {
-		if sh.follows(&k) {
+		switch {
+		case !sh.follows(&k):
+		case k.unknown: // a checkpoint has just added it
+			continue
+		default:
 			if err := f.readLarge(ctx, l, &k); err != nil {
 				return err
 			}
@@ -101,23 +108,35 @@ func (f *follower) readLarge(ctx context.Context, l *link, k *key) error {
 // callNow sends a request about a key, and makes its reach part of a checkpoint. That covers all
 // that has been read from the primary so far.
 func (f *follower) callNow(l *link, k *key, selection []string, options ...string) (*reply, error) {
-	sh, before := l.shard, l.shard.position
-	r, err := l.call(f.endpoint.Dial, request(&before, selection, options...))
+	replies, err := f.callAllNow(l, request(&l.shard.position, selection, options...))
 	switch {
 	case err != nil:
 		return nil, err
-	case r.position.Term != before.Term:
-		return nil, errNewTerm
+	case !l.shard.slots.Has(k.slot):
+		return nil, errSuperseded
 	}
-	if f.observe(sh, r); r.position.Reach > before.Reach || time.Since(f.checkpointedAt) >= blockTime {
+	return replies[0], nil
+}
+
+// callAllNow is like callNow, for a pipeline of requests.
+func (f *follower) callAllNow(l *link, requests ...[]string) ([]*reply, error) {
+	sh, before := l.shard, l.shard.position
+	replies, err := l.call(f.endpoint.Dial, requests...)
+	if err != nil {
+		return nil, err
+	}
+	for _, r := range replies {
+		if r.position.Term != before.Term {
+			return nil, errNewTerm
+		}
+		f.observe(sh, r)
+	}
+	if sh.position.Reach > before.Reach || time.Since(f.checkpointedAt) >= f.Interval {
 		if err := f.checkpoint(); err != nil {
 			return nil, emitError{err}
 		}
 	}
-	if !sh.slots.Has(k.slot) {
-		return nil, errSuperseded
-	}
-	return r, nil
+	return replies, nil
 }
 
 // fetch reads a value with ordinary commands, whose replies do not wait for the replicas. It

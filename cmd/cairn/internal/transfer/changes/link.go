@@ -47,19 +47,34 @@ type result struct {
 	err      error
 }
 
-// call sends a request, after connecting if necessary.
-func (l *link) call(dial remote.Dialer, args []string) (r *reply, err error) {
+// call sends requests, after connecting if necessary. They must fit into the socket's buffer.
+func (l *link) call(dial remote.Dialer, requests ...[]string) (replies []*reply, err error) {
 	if l.conn == nil {
 		if l.conn, err = remote.Open(l.ctx, dial, l.addr); err != nil {
 			return nil, err
 		}
 		l.conn.Timeout = requestTimeout
 	}
-	v, err := l.conn.Must(args...)
-	if err != nil {
+	for _, args := range requests {
+		_ = l.conn.Send(args...) // Flush returns the first error
+	}
+	if err := l.conn.Flush(); err != nil {
 		return nil, err
 	}
-	return parseReply(v)
+	replies = make([]*reply, len(requests))
+	for i := range replies {
+		v, err := l.conn.Receive()
+		if err == nil && v.IsError() {
+			err = fmt.Errorf("%s: %w", requests[i][0], v.Err())
+		}
+		if err == nil {
+			replies[i], err = parseReply(v)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	return replies, nil
 }
 
 // request returns the arguments of a request. selection comes from Selection.args.
@@ -76,10 +91,13 @@ func (f *follower) send(l *link, args []string) {
 	l.busy, l.sentAt = true, time.Now()
 	l.waiting.Store(true)
 	f.requests.Go(func() {
-		r, err := l.call(f.endpoint.Dial, args)
-		l.waiting.Store(false)
+		replies, err := l.call(f.endpoint.Dial, args)
+		r := result{link: l, err: err}
+		if l.waiting.Store(false); err == nil {
+			r.reply = replies[0]
+		}
 		select {
-		case f.results <- result{link: l, reply: r, err: err}:
+		case f.results <- r:
 		case <-l.ctx.Done():
 		}
 	})

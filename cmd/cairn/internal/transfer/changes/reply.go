@@ -43,10 +43,13 @@ type key struct {
 	updated                 bool
 	edits                   []wire.Value
 	head                    *int64
+
+	// written and exact are as in Event. unknown is set if only the name is known; see stale.go.
+	written, exact, unknown bool
 }
 
 // needsRead reports whether the reply lacks the key's value.
-func (k *key) needsRead() bool { return k.typ != "" && k.payload == "" && !k.updated }
+func (k *key) needsRead() bool { return k.unknown || k.typ != "" && k.payload == "" && !k.updated }
 
 func parseReply(v wire.Value) (_ *reply, err error) {
 	r := &reply{

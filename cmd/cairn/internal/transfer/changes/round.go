@@ -34,7 +34,7 @@ func (f *follower) round(ctx context.Context, arrived []result) error {
 	if !f.started {
 		return nil
 	}
-	due := time.Since(f.checkpointedAt) >= blockTime
+	due := time.Since(f.checkpointedAt) >= f.Interval
 	if slices.ContainsFunc(batches, func(r result) bool { return len(r.reply.keys) > 0 || r.link.step != nil }) {
 		if err := f.checkpoint(); err != nil {
 			return err
@@ -147,7 +147,7 @@ func (f *follower) attach(l *link, hello *reply) error {
 	}
 	reason := wire.ResyncMoved
 	if !f.started && !f.isResumed() {
-		if f.origin, reason = hello.origin, reasonStart; f.From == FromNow {
+		if f.origin, reason = hello.origin, ReasonStart; f.From == FromNow {
 			reason = ""
 		}
 	}
@@ -180,9 +180,9 @@ func (f *follower) fail(ctx context.Context, l *link, err error) error {
 	case sh != nil && tooOld && !f.Resync:
 		return fmt.Errorf("%w: %s no longer has the log after it (see log-retention); pass --resync to read its keys again", ErrTooOld, describe(l))
 	case sh != nil && (tooOld || diverged):
-		sh.lost = reasonDiverged
+		sh.lost = ReasonDiverged
 		if tooOld {
-			sh.lost = reasonTooOld
+			sh.lost = ReasonTooOld
 		}
 		f.disconnect(l)
 		f.connect(ctx, l.addr, l.listed)
@@ -227,7 +227,8 @@ func (f *follower) deliver(ctx context.Context, l *link, r *reply) (err error) {
 		sh.requestScan(r.resyncs[i].reason, r.resyncs[i].db, &r.resyncs[i].slots)
 	}
 	for i := 0; i < len(r.keys) && err == nil; i++ {
-		if k := &r.keys[i]; sh.follows(k) && (f.KeysOnly || !sh.postpone(k)) {
+		k := &r.keys[i]
+		if k.written, k.exact = true, r.exact; sh.follows(k) && (f.KeysOnly || !sh.postpone(k)) {
 			err = f.emitKey(sh, k)
 		}
 	}
@@ -235,7 +236,13 @@ func (f *follower) deliver(ctx context.Context, l *link, r *reply) (err error) {
 		return err
 	}
 	sh.position, sh.scanned, sh.exact, sh.lag = r.position, false, r.exact, r.lag
-	return f.readDeferred(ctx, l)
+	if err := f.readDeferred(ctx, l); err != nil {
+		return err
+	}
+	if (r.exact || r.lagBytes == 0) && len(sh.pending) == 0 && len(sh.deferred) == 0 {
+		sh.completeUntil = l.sentAt
+	}
+	return nil
 }
 
 // deliverStep emits the reply to a scan.
@@ -283,15 +290,18 @@ func (f *follower) emitKey(sh *shard, k *key) (err error) {
 	switch {
 	case k.typ == "":
 		delete(sh.partial, k.keyName)
-		return f.output(&Event{Op: OpDelete, Slot: k.slot, Record: &head})
+		return f.output(&Event{Op: OpDelete, Slot: k.slot, Record: &head, Written: k.written})
 	case f.KeysOnly:
-		return f.output(&Event{Op: OpChanged, Slot: k.slot, Record: &head})
+		return f.output(&Event{Op: OpChanged, Slot: k.slot, Record: &head, Written: k.written})
 	case k.updated:
 		u, err := parseUpdate(head, k)
 		if err != nil {
 			return err
 		}
-		return f.output(&Event{Op: OpUpdate, Slot: k.slot, Update: u, Head: k.head})
+		return f.output(&Event{Op: OpUpdate, Slot: k.slot, Update: u, Head: k.head, Exact: k.exact, Written: true})
+	case f.Payloads:
+		delete(sh.partial, k.keyName)
+		return f.output(&Event{Op: OpSet, Slot: k.slot, Record: &head, Head: k.head, Payload: k.payload, Length: k.length, Written: k.written})
 	}
 	err = export.Payload(head, k.payload, func(r *record.Record) error { return f.emitSet(sh, k, r, k.head) })
 	if err != nil && !errors.As(err, new(emitError)) {
@@ -312,5 +322,5 @@ func (f *follower) emitSet(sh *shard, k *key, r *record.Record, head *int64) err
 	if !r.More {
 		delete(sh.partial, k.keyName)
 	}
-	return f.output(&Event{Op: OpSet, Slot: k.slot, Record: r, Head: head})
+	return f.output(&Event{Op: OpSet, Slot: k.slot, Record: r, Head: head, Written: k.written})
 }

@@ -37,6 +37,8 @@ type shard struct {
 	scanned, exact bool
 	lag            time.Duration
 	repliedAt      time.Time
+	// completeUntil is like Event.CompleteUntil, provided that no scan is pending.
+	completeUntil time.Time
 	// target is the end of the log when the run began, and reachedAt is when the feed got there.
 	target    *engine.Offset
 	reachedAt time.Time

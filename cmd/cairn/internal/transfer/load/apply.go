@@ -26,7 +26,8 @@ const (
 	refetchRecord = "CAIRN.REFETCH"
 )
 
-// errValueSkipped reports that the target cannot store a value. It has been counted as a failure.
+// errValueSkipped reports that the target cannot store a value. It has been counted as a failure,
+// unless the key is not selected.
 var errValueSkipped = errors.New("the value was skipped")
 
 // ignoreErr returns err, or nil if err is expected.
@@ -55,7 +56,8 @@ type applier struct {
 	db      int
 	missing error // why the target cannot select db
 
-	observer Observer
+	observer      Observer
+	namesInValues int // the reports of reportNamesInValues
 
 	// These fields describe what the target had before the load, which a flush must spare.
 	ownLibraries     []string
@@ -93,7 +95,7 @@ func (a *applier) apply(args []string) error {
 // end is called after the last record, with the error that ended the source.
 func (a *applier) end(err error) {
 	if a.value != nil { // only a file of commands can leave a replacement open
-		a.l.leftOut("an incomplete value", a.value.key)
+		a.l.leftOut("an incomplete value", a.value.name)
 		a.l.discard(a.value)
 	}
 	if a.multi {
@@ -162,6 +164,8 @@ func (a *applier) checkSize(args []string) error {
 	switch {
 	case err != nil:
 		return err
+	case !a.l.Scope.Selects(args[1]):
+		return errValueSkipped
 	case a.missing != nil:
 		return cmp.Or(a.skip(), errValueSkipped)
 	case size > a.l.maxBulkLen:
@@ -173,7 +177,7 @@ func (a *applier) checkSize(args []string) error {
 
 // broadcast sends a command to every primary.
 func (a *applier) broadcast(args []string) error {
-	if a.l.Namespace != "" {
+	if a.l.isConfined() {
 		return a.l.addLibraries(args)
 	}
 	if strings.EqualFold(args[0], "FUNCTION") {
@@ -200,7 +204,7 @@ func (a *applier) broadcast(args []string) error {
 func (a *applier) flush(db int, args []string) error {
 	a.observe(args)
 	switch {
-	case a.shard != nil || a.l.Namespace != "":
+	case a.shard != nil || a.l.isConfined():
 		return a.l.wipe(a.shard, db)
 	case len(a.ownIndexes) > 0:
 		return a.l.flushExcept(db, a.ownIndexes)
@@ -212,12 +216,15 @@ func (a *applier) flush(db int, args []string) error {
 
 // write sends a command for the selected database, in a form that the target accepts.
 func (a *applier) write(name string, args []string) error {
+	if args = a.selectKeys(name, args); args == nil {
+		return nil
+	}
 	if a.missing != nil {
 		return a.skip()
 	}
 	if change, repeated := indexChange(name, args, a.live || a.logged); change != nil {
-		if a.l.Namespace != "" {
-			a.l.fail(change, errNamespaceSearch.Error())
+		if !a.l.Scope.IsZero() {
+			a.l.fail(change, errScopeSearch.Error())
 			return nil
 		}
 		return a.l.changeIndex(a.db, change, repeated)
@@ -267,9 +274,9 @@ func (a *applier) translate(name string, args []string) error {
 }
 
 // needsConversion reports whether the target does not read a payload's version, or the payload
-// names keys that need a prefix.
+// names keys that the scope applies to.
 func (a *applier) needsConversion(payload string) bool {
-	return !a.l.acceptsPayload(payload) || a.needsPrefix(payload)
+	return !a.l.acceptsPayload(payload) || a.namesKeys(payload)
 }
 
 // convert stores a payload for which needsConversion is true.
@@ -280,7 +287,7 @@ func (a *applier) convert(args []string, payload string, expireAt int64) error {
 			return sendErr
 		}
 		var err error
-		if a.needsPrefix(payload) {
+		if a.namesKeys(payload) {
 			err = seriesCommands(args[1], payload, expireAt, send)
 		} else {
 			err = rdb.Convert(args[1], payload, expireAt, a.l.rdbVersion, send)
@@ -299,13 +306,14 @@ func (a *applier) convert(args []string, payload string, expireAt int64) error {
 
 // route sends a command to the owner of its keys.
 func (a *applier) route(original []string) error {
-	args, err := inNamespace(a.l.Namespace, original)
+	args, err := a.l.confine(original)
 	if err != nil {
 		if a.l.fail(original, err.Error()); a.value != nil {
 			a.l.discard(a.value)
 		}
 		return nil
 	}
+	a.reportNamesInValues(original)
 	if a.observe(args); a.value != nil {
 		return a.l.extend(a.value, args)
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/remote"
+	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/keytool"
 	"github.com/cairndb/cairn/server/wire"
 )
 
@@ -23,9 +24,10 @@ func (l *Loader) auditedNodes(ctx context.Context) []string {
 	if err != nil {
 		now = l.topology
 	}
-	if l.Namespace != "" {
+	side := l.Scope.Target()
+	if slot, ok := side.Slot(); ok {
 		for _, shard := range now.Shards {
-			if shard.Has(slotOf(l.Namespace.Key(""))) {
+			if shard.Has(int(slot)) {
 				return []string{shard.Primary}
 			}
 		}
@@ -35,7 +37,7 @@ func (l *Loader) auditedNodes(ctx context.Context) []string {
 
 // auditWipe is Audit for the arguments of wipe.
 func (l *Loader) auditWipe(slots *wire.Shard, db int) (end func(ok bool)) {
-	names := []string{l.Namespace.Key("*")}
+	names := patternsOf(l.Scope.Target())
 	if slots != nil {
 		ranges := make([]string, len(slots.Ranges))
 		for i, r := range slots.Ranges {
@@ -47,4 +49,12 @@ func (l *Loader) auditWipe(slots *wire.Shard, db int) (end func(ok bool)) {
 		return l.Audit("load|flushall", 0, names)
 	}
 	return l.Audit("load|flushdb", db, names)
+}
+
+// patternsOf returns glob patterns that match at least the keys of a side.
+func patternsOf(side remote.Side) (patterns []string) {
+	for _, prefix := range side.Prefixes() {
+		patterns = append(patterns, keytool.Escape(prefix)+"*")
+	}
+	return patterns
 }

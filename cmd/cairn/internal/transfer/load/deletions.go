@@ -29,7 +29,7 @@ type deletionMark struct{ automatic, received int64 }
 // advances s.lastWrite if a client may have deleted data since the previous call.
 func (s *Session) drain(ctx context.Context) error {
 	before, err := s.automaticDeletions(ctx)
-	if err := s.drainStreams(ctx); err != nil {
+	if err := s.copier.drain(ctx); err != nil {
 		return err
 	}
 	previous, received := s.deletionMark, s.deletions.Load()
@@ -60,8 +60,12 @@ func (s *Session) drain(ctx context.Context) error {
 func (s *Session) automaticDeletions(ctx context.Context) (n int64, err error) {
 	ctx, cancel := context.WithTimeout(ctx, max(s.timeout/3, time.Second))
 	defer cancel()
-	for _, f := range s.followers {
-		err := withPrimary(ctx, s.Source, f.link.state().addr, func(conn *wire.Conn, _ map[string]string) error {
+	addrs, err := s.copier.primaries(ctx)
+	if err != nil {
+		return 0, err
+	}
+	for _, addr := range addrs {
+		err := withPrimary(ctx, s.Source, addr, func(conn *wire.Conn, _ map[string]string) error {
 			stats, err := conn.Info("stats")
 			if wire.IsReply(err, "NOPERM") || wire.IsReply(err, "ERR") || err == nil && stats["expired_keys"] == "" {
 				return errNoCounters

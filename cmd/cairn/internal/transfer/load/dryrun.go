@@ -43,7 +43,11 @@ func (a *dryApplier) check(args []string) error {
 	a.l.loaded.Add(1)
 	return a.unwrap(args, func(name string, args []string) (err error) {
 		global := slices.Contains([]string{"FUNCTION", "SCRIPT", "FLUSHALL", "FLUSHDB"}, name)
-		switch _, unconfined := inNamespace(a.l.Namespace, args); {
+		if args = a.selectKeys(name, args); args == nil {
+			a.l.loaded.Add(-1)
+			return nil
+		}
+		switch _, unconfined := a.l.confine(args); {
 		case name == "SELECT" && len(args) == 2:
 			return a.selectDatabase(args[1])
 		case a.missing != nil && !global:
@@ -81,7 +85,7 @@ func (a *dryApplier) checkRollback(args []string, commands int64) error {
 		return nil
 	}
 	c := sentCommand{args: args, db: a.db, slot: -1}
-	if confined, err := inNamespace(a.l.Namespace, args); err == nil {
+	if confined, err := a.l.confine(args); err == nil {
 		c.args = confined
 	}
 	if a.l.topology.Cluster && len(args) > 1 {

@@ -24,6 +24,7 @@ type expiryTracker struct {
 	seed      maphash.Seed
 	keys      map[uint64]int64 // earliest expiry by hash of the name; nil if keys are not tracked
 	untracked int64            // earliest expiry of the keys that are not in keys
+	unused    bool             // the load detects early expiry in another way
 	risk      atomic.Int64     // earliest expiry that a later command depends on
 }
 
@@ -54,6 +55,9 @@ func (t *expiryTracker) addRisk(at int64) {
 
 // observe records a command that is sent to the target.
 func (t *expiryTracker) observe(args []string) {
+	if t.unused {
+		return
+	}
 	name := strings.ToUpper(args[0])
 	at := expiryOf(name, args)
 	if t.keys == nil {

@@ -8,21 +8,16 @@ import (
 	"time"
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/export/record"
-	"github.com/cairndb/cairn/engine/rdb"
 	"github.com/cairndb/cairn/server/command"
 )
 
 // exportFile converts JSON Lines or CSV to commands that replace the keys.
 type exportFile struct {
-	name  string
-	in    *record.Reader
-	left  *LeftOut
-	yield func([]string) error
-	db    int
-
-	// The state of the current key, which may have several parts.
-	stream *rdb.StreamBuilder
-	after  [][]string // the commands that follow the last part
+	name string
+	in   *record.Reader
+	left *LeftOut
+	db   int
+	valueWriter
 }
 
 func isCommand(word string) bool { return CommandTable().Find([]byte(word)) != nil }
@@ -36,6 +31,7 @@ func isWrite(word string) bool {
 func (f *exportFile) each(yield func([]string) error) error {
 	f.yield, f.left.Export = yield, true
 	f.left.position = func() string { return fmt.Sprintf("%s, line %d", f.name, f.in.Line()) }
+	f.position = f.left.position
 	if now := f.left.now; !now.IsZero() {
 		f.in.Now = func() time.Time { return now }
 	}
@@ -60,9 +56,13 @@ func (f *exportFile) each(yield func([]string) error) error {
 
 // key yields the commands for the key whose first record is r.
 func (f *exportFile) key(r *record.Record) error {
+	skip := func(*record.Record) error { return nil }
+	if !f.left.scope.Selects(r.Key) {
+		return f.eachPart(r, skip)
+	}
 	if r.ExpireAt != 0 && f.left.hasExpired(r.ExpireAt) {
 		f.left.note("keys that have expired")
-		return f.eachPart(r, func(*record.Record) error { return nil })
+		return f.eachPart(r, skip)
 	}
 	err := f.selectDB(r.DB)
 	switch {
@@ -102,13 +102,6 @@ func (f *exportFile) eachPart(r *record.Record, fn func(*record.Record) error) e
 	}
 }
 
-func (f *exportFile) part(r *record.Record) error {
-	if err := f.value(r); err != nil || r.More || r.ExpireAt == 0 {
-		return err
-	}
-	return f.yield([]string{"PEXPIREAT", r.Key, strconv.FormatInt(r.ExpireAt, 10)})
-}
-
 func (f *exportFile) selectDB(db int) error {
 	if db == f.db {
 		return nil
@@ -138,102 +131,4 @@ func (d *dumpReader) Read(p []byte) (int, error) {
 	n := copy(p, d.rest)
 	d.rest = d.rest[n:]
 	return n, nil
-}
-
-func (f *exportFile) value(r *record.Record) error {
-	switch first := r.Part <= 1; {
-	case r.Type == record.TypeString && first:
-		return f.yield([]string{"SET", r.Key, r.Text})
-	case r.Type == record.TypeString:
-		return f.yield([]string{"APPEND", r.Key, r.Text})
-	case r.Type == record.TypeStream:
-		if first {
-			f.stream = rdb.NewStreamBuilder(r.Key, f.yield)
-		}
-		if err := r.VisitStream(f.stream); err != nil {
-			return fmt.Errorf("%s: %w", f.left.position(), err)
-		}
-		if r.More {
-			return nil
-		}
-		return f.stream.End()
-	case first:
-		if err := f.yield([]string{"DEL", r.Key}); err != nil {
-			return err
-		}
-	}
-	switch r.Type {
-	case record.TypeJSON:
-		if r.Continues > 0 {
-			return r.ExtendDocument(f.yield)
-		}
-		return f.yield([]string{"JSON.SET", r.Key, "$", r.Text})
-	case record.TypeSeries:
-		if r.Series != nil {
-			var create []string
-			create, f.after = r.Series.Commands(r.Key)
-			if err := f.yield(create); err != nil {
-				return err
-			}
-		}
-	case record.TypeArray:
-		if r.NextIndex != "" { // ARSEEK needs the key
-			f.after = [][]string{{"ARSEEK", r.Key, r.NextIndex}}
-		}
-	}
-	err := f.elements(r)
-	for ; err == nil && !r.More && len(f.after) > 0; f.after = f.after[1:] {
-		err = f.yield(f.after[0])
-	}
-	return err
-}
-
-// collectionCommands maps each type to the commands that add elements and that set their expiry.
-var collectionCommands = map[string]struct{ add, expire, keyword string }{
-	record.TypeList: {add: "RPUSH"},
-	record.TypeZSet: {add: "ZADD"},
-	record.TypeSet:  {"SADD", "SPEXPIREAT", "MEMBERS"},
-	record.TypeHash: {"HSET", "HPEXPIREAT", "FIELDS"},
-
-	record.TypeArray:  {add: "ARMSET"},
-	record.TypeSeries: {add: "TS.MADD"},
-	record.TypeBloom:  {add: "BF.LOADCHUNK"},
-	record.TypeCuckoo: {add: "CF.LOADCHUNK"},
-}
-
-func (f *exportFile) elements(r *record.Record) error {
-	c, maxArgs := collectionCommands[r.Type], 1024
-	if r.Type == record.TypeBloom || r.Type == record.TypeCuckoo {
-		maxArgs = 0 // one chunk at a time
-	}
-	args := []string{c.add, r.Key}
-	for i, e := range r.Elements {
-		switch r.Type {
-		case record.TypeZSet:
-			args = append(args, strconv.FormatFloat(e.Score, 'g', -1, 64), e.Name)
-		case record.TypeHash, record.TypeArray, record.TypeBloom, record.TypeCuckoo:
-			args = append(args, e.Name, e.Value)
-		case record.TypeSeries:
-			if len(args) > 2 {
-				args = append(args, r.Key)
-			}
-			args = append(args, e.Name, strconv.FormatFloat(e.Score, 'g', -1, 64))
-		default:
-			args = append(args, e.Name)
-		}
-		if len(args) >= maxArgs || i == len(r.Elements)-1 {
-			if err := f.yield(args); err != nil {
-				return err
-			}
-			args = []string{c.add, r.Key}
-		}
-	}
-	for _, e := range r.Elements {
-		if e.ExpireAt != 0 {
-			if err := f.yield([]string{c.expire, r.Key, strconv.FormatInt(e.ExpireAt, 10), c.keyword, "1", e.Name}); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
 }

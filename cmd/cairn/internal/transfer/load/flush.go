@@ -344,9 +344,9 @@ func confine(records Records, reopen func() Records, left *LeftOut) Records {
 func (l *Loader) describeTarget() {
 	if l.Input != nil {
 		l.Input.Occupied, l.Input.interrupted = l.occupiedDatabases, func() error { return context.Cause(l.ctx) }
-		l.Input.skipsScripts = l.Namespace != ""
+		l.Input.skipsScripts, l.Input.scope = l.isConfined(), l.Scope
 		l.Input.indexes = func() (all []indexdef.Definition) {
-			if l.Namespace == "" { // a flush of a namespace deletes only keys
+			if !l.isConfined() { // a confined flush deletes only keys
 				all, _ = l.listIndexes() // it may be denied
 			}
 			return all
@@ -365,11 +365,11 @@ func (l *Loader) occupiedDatabases() func(db int) bool {
 	for _, addr := range l.Primaries() {
 		err := withConn(l.ctx, l.endpoint, addr, func(conn *wire.Conn) error {
 			dbs, err := conn.Databases()
-			if err != nil || l.Namespace == "" {
+			if err != nil || l.Scope.IsZero() {
 				used = append(used, dbs...)
 				return err
 			}
-			return scanKeys(conn, l.Namespace, dbs, func(db int, names []string) error {
+			return scanKeys(conn, l.Scope.Target(), dbs, func(db int, names []string) error {
 				if len(names) > 0 && !slices.Contains(used, db) {
 					used = append(used, db)
 				}

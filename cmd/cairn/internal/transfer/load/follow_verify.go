@@ -15,7 +15,7 @@ import (
 )
 
 // A live migration compares all keys while the application is running, and from then on those that
-// change, so that little is left for the cutover. A key becomes pending when the replication stream
+// change, so that little is left for the cutover. A key becomes pending when the source's stream
 // names it, or either side reports a write to it. An event that can change keys without naming
 // them repeats the comparison of all keys.
 
@@ -29,6 +29,8 @@ type liveVerifier struct {
 	session *Session
 	// outdated is set by an event after which all keys must be compared again.
 	outdated atomic.Bool
+	// verified is the copier's epoch in which all keys have been compared, if any.
+	verified atomic.Pointer[string]
 
 	mu          sync.Mutex // held during a pass, and by the cutover
 	watch       keyWatch   // of the target
@@ -43,27 +45,22 @@ type liveVerifier struct {
 
 func newLiveVerifier(s *Session) *liveVerifier {
 	v := &liveVerifier{Migration: s.Migration, plan: &s.plan, session: s}
-	v.locate, v.catchUp, v.recopy = v.locateSides, v.awaitApplied, v.recopyKeys
-	v.watch.namespace = s.Namespace
+	v.locate = v.locateSides
+	v.catchUp = func(ctx context.Context) error { return s.copier.awaitApplied(ctx) }
+	v.recopy = func(ctx context.Context, stale []staleKey) error { return s.copier.recopy(ctx, stale) }
+	v.watch.keys = s.Scope.Target()
 	v.watch.changed = func(name string) { v.pending.add(name, keyState{}) }
 	v.watch.changedAll = func() { v.outdated.Store(true) }
 	v.watch.prepare = func(conn *wire.Conn) error {
 		_ = markImport(conn) // only Cairn supports it
 		return nil
 	}
-	v.sourceWatch = keyWatch{prepare: subscribe, changed: v.sourceWrote, changedAll: v.watch.changedAll}
+	v.sourceWatch = keyWatch{prepare: subscribe, keys: s.Scope.Source(), changed: v.sourceWrote, changedAll: v.watch.changedAll}
 	return v
 }
 
 func (v *liveVerifier) sourceWrote(name string) {
 	v.pending.add(name, keyState{Fresh: true, Sourced: true})
-}
-
-// observe records a command of the replication stream, before it is applied.
-func (v *liveVerifier) observe(args []string) {
-	for _, i := range keysOf(args) {
-		v.sourceWrote(args[i])
-	}
 }
 
 // keepUp runs passes until the session ends. It returns only errors that a retry cannot overcome.
@@ -76,7 +73,7 @@ func (v *liveVerifier) keepUp(ctx context.Context) error {
 	}()
 	reported := ""
 	for pause := time.Duration(0); wake.Sleep(ctx, pause) == nil; {
-		if v.session.copying() {
+		if v.session.copier.progress().copying {
 			pause = 10 * time.Millisecond
 			continue
 		}
@@ -97,7 +94,7 @@ func (v *liveVerifier) keepUp(ctx context.Context) error {
 
 // advance compares all keys if earlier comparisons no longer hold, and then runs a pass.
 func (v *liveVerifier) advance(ctx context.Context, kind passKind) (outcome, error) {
-	copies := v.session.copies()
+	epoch, _ := v.session.copier.epoch() // currentBasis returns the error
 	basis, targets, err := v.currentBasis(ctx)
 	if err == nil {
 		err = v.watch.sync(ctx)
@@ -114,10 +111,8 @@ func (v *liveVerifier) advance(ctx context.Context, kind passKind) (outcome, err
 			return outcome{}, err
 		}
 		v.basis = basis
-		for i, f := range v.session.followers {
-			f.compared.Store(copies[i])
-		}
 	}
+	v.verified.Store(&epoch)
 	if kind != livePass {
 		if _, err := v.pass(ctx, &v.grouped, livePass); err != nil { // it only makes keys pending
 			return outcome{}, err
@@ -126,12 +121,14 @@ func (v *liveVerifier) advance(ctx context.Context, kind passKind) (outcome, err
 	return v.pass(ctx, &v.pending, kind)
 }
 
-func (v *liveVerifier) compareAfresh(ctx context.Context, targets []string) error {
+func (v *liveVerifier) compareAfresh(ctx context.Context, targets []string) (err error) {
 	var sources []string
-	for _, f := range v.session.followers {
-		f.compared.Store(nil)
-		sources = append(sources, f.link.state().addr)
+	if v.plan.method == byReplication { // the feed has every write
+		if sources, err = v.session.copier.primaries(ctx); err != nil {
+			return err
+		}
 	}
+	v.verified.Store(nil)
 	v.compared.Store(0)
 	v.watch.stop()
 	v.sourceWatch.stop()
@@ -148,7 +145,7 @@ func (v *liveVerifier) compareAfresh(ctx context.Context, targets []string) erro
 		v.untracked = sources
 		v.scripts, _ = v.scriptCalls(ctx)
 	}
-	err := v.watch.start(ctx, v.Target, targets)
+	err = v.watch.start(ctx, v.Target, targets)
 	if errors.Is(err, errUnwatchable) && !v.unwatched {
 		v.Log("the cutover will compare all keys again, because the target %v", err)
 	}
@@ -187,12 +184,8 @@ func (v *liveVerifier) scriptCalls(ctx context.Context) (calls string, known boo
 // currentBasis describes what a comparison depends on, and returns the target's primaries. A
 // failover on either side, a new copy or an eviction changes the description.
 func (v *liveVerifier) currentBasis(ctx context.Context) (basis string, targets []string, err error) {
-	for _, f := range v.session.followers {
-		state := f.link.state()
-		if state.applied < 0 {
-			return "", nil, errIncomplete
-		}
-		basis += fmt.Sprintln(state.copy.number, state.addr, state.received.id)
+	if basis, err = v.session.copier.epoch(); err != nil {
+		return "", nil, err
 	}
 	if targets, err = v.session.initial.currentOwners(ctx); err != nil {
 		return "", nil, err
@@ -208,44 +201,10 @@ func (v *liveVerifier) holds(ctx context.Context) (bool, error) {
 }
 
 func (v *liveVerifier) locateSides(ctx context.Context) (source, target string, err error) {
+	sources, err := v.session.copier.primaries(ctx)
+	if err != nil {
+		return "", "", err
+	}
 	target, _, err = v.session.initial.locate(ctx)
-	return v.session.followers[0].link.state().addr, target, err
-}
-
-// awaitApplied waits until the target has executed what has been received from the source.
-func (v *liveVerifier) awaitApplied(ctx context.Context) error {
-	for _, f := range v.session.followers {
-		for want := f.link.state(); ; {
-			now := f.link.state()
-			if now.copy != want.copy || now.applied < 0 {
-				return errIncomplete
-			}
-			if now.applied >= want.received.offset {
-				break
-			}
-			if !f.link.online.Load() { // the rest of a command may never arrive
-				return errOffline
-			}
-			if wake.Sleep(ctx, 5*time.Millisecond) != nil {
-				return context.Cause(ctx)
-			}
-		}
-	}
-	return nil
-}
-
-func (v *liveVerifier) recopyKeys(_ context.Context, stale []staleKey) error {
-	for _, f := range v.session.followers {
-		if own := keysIn(f.shard, stale); len(own) > 0 {
-			if err := f.recopy(own); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
-// keysIn returns the keys that belong to a shard of the source, or all of them for nil.
-func keysIn(shard *wire.Shard, all []staleKey) []staleKey {
-	return slices.DeleteFunc(slices.Clone(all), func(k staleKey) bool { return shard != nil && !shard.Has(slotOf(k.name)) })
+	return sources[0], target, err
 }

@@ -12,6 +12,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/cairndb/cairn/cmd/cairn/compare"
+	"github.com/cairndb/cairn/cmd/cairn/internal/remote"
 	"github.com/cairndb/cairn/engine/rdb"
 	"github.com/cairndb/cairn/engine/wake"
 	"github.com/cairndb/cairn/server/wire"
@@ -33,12 +35,11 @@ var errSource = errors.New("failed to read the source's replication stream")
 
 // follower copies one primary of the source.
 type follower struct {
-	session *Session
-	link    *link
-	shard   *wire.Shard // nil unless the source is a cluster
-	loader  atomic.Pointer[Loader]
-	// compared is the copy whose keys have all been compared with the source's.
-	compared atomic.Pointer[sourceCopy]
+	session     *Session
+	replication *replication
+	link        *link
+	shard       *wire.Shard // nil unless the source is a cluster
+	loader      atomic.Pointer[Loader]
 
 	applying sync.Mutex // held by stream, except while it reads
 	applier  *applier   // nil unless stream is running
@@ -81,7 +82,7 @@ func (f *follower) run(ctx context.Context, l *Loader) error {
 func isFatal(err error) bool {
 	return errors.Is(err, errSource) || errors.Is(err, errSlotsMoved) || errors.Is(err, errNoStream) ||
 		errors.Is(err, errSnapshots) || errors.Is(err, errSpool) || errors.Is(err, errSourceLostData) ||
-		errors.As(err, new(*missingDatabase))
+		errors.As(err, new(*missingDatabase)) || errors.Is(err, compare.ErrCollision) || errors.Is(err, remote.ErrAmbiguousName)
 }
 
 // follow loads the link's copies with l until something fails, and closes l.
@@ -114,7 +115,7 @@ func (f *follower) reset(l *Loader, c *sourceCopy, empty bool) (err error) {
 		return err
 	}
 	if f.history == "" {
-		err = f.session.emptyOnce(l)
+		err = f.replication.emptyOnce(l)
 	} else {
 		f.session.Log("%s is sending a new snapshot; deleting the previous copy from the target", f.link.state().addr)
 		err = f.deleteCopy(l)
@@ -144,7 +145,7 @@ func (f *follower) awaitSnapshot(ctx context.Context, c *sourceCopy) error {
 
 // deleteCopy deletes the data that an earlier copy of this primary has left on the target.
 func (f *follower) deleteCopy(l *Loader) error {
-	if f.shard != nil || l.Namespace != "" {
+	if f.shard != nil || l.isConfined() {
 		return l.wipe(f.shard, allDatabases)
 	}
 	var err error
@@ -274,18 +275,30 @@ func (f *follower) stream(a *applier, c *sourceCopy, in *bufio.Reader) error {
 		}
 		if len(args) == 3 && strings.EqualFold(args[0], "REPLCONF") && strings.EqualFold(args[1], "GETACK") {
 			f.link.ackRequested.Store(true)
-		} else if slices.Contains(deletionCommands, args[0]) {
-			f.session.lastDeletion.Store(new(time.Now()))
-			f.session.deletions.Add(1)
 		} else if !slices.Contains(framingCommands, args[0]) && !hasOption(nonDataCommands, args[0]) {
-			f.session.lastWrite.Store(new(time.Now()))
-		}
-		if verifier != nil {
-			verifier.observe(args)
-			swapped = swapped || strings.EqualFold(args[0], "SWAPDB")
+			f.observe(args)
+			swapped = swapped || verifier != nil && strings.EqualFold(args[0], "SWAPDB")
 		}
 		if err := a.apply(args); err != nil {
 			return err
 		}
+	}
+}
+
+// observe records a write of the replication stream, before it is applied.
+func (f *follower) observe(args []string) {
+	s, idx := f.session, keysOf(args)
+	selected := len(idx) == 0
+	for _, i := range idx {
+		if s.Scope.Selects(args[i]) {
+			if selected = true; s.verifier != nil {
+				s.verifier.sourceWrote(args[i])
+			}
+		}
+	}
+	if slices.Contains(deletionCommands, args[0]) {
+		s.noteDeletion(selected)
+	} else if selected {
+		s.noteWrite()
 	}
 }

@@ -1,6 +1,7 @@
 package load
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"net"
@@ -98,8 +99,9 @@ func loadRecords(t *testing.T, target *testnode.Node, records Records) error {
 // testMigration is a Migration that records its log.
 type testMigration struct {
 	Migration
-	mu    sync.Mutex
-	lines []string
+	others []wire.Endpoint
+	mu     sync.Mutex
+	lines  []string
 }
 
 // migration returns a testMigration with Replace set. The source is [user:password@]host:port.
@@ -139,8 +141,26 @@ func (m *testMigration) awaitLog(t *testing.T, text string) {
 	poll.Until(t, "the log has "+text, func() bool { return strings.Contains(m.log(), text) })
 }
 
+// testSession is a Live, with the fields of its first session.
+type testSession struct {
+	*Session
+	live *Live
+}
+
+func (s testSession) State() (text, phase string) { return s.live.State() }
+func (s testSession) Cutover() error              { return s.live.Cutover() }
+func (s testSession) close(err error) error       { return s.live.close(err) }
+
+func (m *testMigration) Follow(ctx context.Context) (testSession, error) {
+	live, err := m.Migration.Follow(ctx, m.others...)
+	if err != nil {
+		return testSession{}, err
+	}
+	return testSession{live.sessions[0], live}, nil
+}
+
 // live starts a session and waits until the first copy is complete.
-func (m *testMigration) live(t *testing.T) *Session {
+func (m *testMigration) live(t *testing.T) testSession {
 	t.Helper()
 	s, err := m.Follow(t.Context())
 	if err != nil {
@@ -151,7 +171,7 @@ func (m *testMigration) live(t *testing.T) *Session {
 	return s
 }
 
-func awaitLive(t *testing.T, s *Session) {
+func awaitLive(t *testing.T, s testSession) {
 	t.Helper()
 	poll.Until(t, "the copy is live", func() bool {
 		text, _ := s.State()

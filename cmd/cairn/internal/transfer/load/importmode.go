@@ -77,6 +77,21 @@ func (l *Loader) Import() error {
 	return nil
 }
 
+// openLoader returns a new loader in import mode, for the target's current primaries.
+func (t *target) openLoader(ctx context.Context, sw *importSwitch) (l *Loader, err error) {
+	endpoint := t.endpoint
+	if endpoint.Addr, _, err = t.locate(ctx); err != nil {
+		return nil, err
+	}
+	if l, err = New(ctx, endpoint); err != nil {
+		return nil, err
+	}
+	if err := l.startImport(sw); err != nil {
+		return nil, l.Close(err)
+	}
+	return l, nil
+}
+
 func (l *Loader) startImport(sw *importSwitch) error {
 	m := &importMode{guards: map[string]*guard{}}
 	l.imports = m
@@ -127,6 +142,16 @@ func (l *Loader) addGuard(sw *importSwitch, addr string, primary bool) error {
 			}
 		}
 	})
+	return nil
+}
+
+// checkGuards verifies that no primary has restarted. It may be called from any goroutine.
+func (l *Loader) checkGuards() error {
+	for _, addr := range l.Primaries() {
+		if err := l.imports.guards[addr].check(false); err != nil {
+			return lostGuard(addr, err)
+		}
+	}
 	return nil
 }
 

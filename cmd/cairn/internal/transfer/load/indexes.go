@@ -256,6 +256,9 @@ func (r *Snapshot) moduleData(e *rdb.Entry, yield func([]string) error) error {
 
 // readIndexes adds the indexes of one of the source's primaries to s.indexes.
 func (s *scanner) readIndexes(conn *wire.Conn) error {
+	if s.Scope.IsPartial() {
+		return nil
+	}
 	conn.Timeout = linkTimeout
 	listed, err := indexdef.List(conn)
 	if wire.IsReply(err, "") {

@@ -163,6 +163,7 @@ func (n *lane) start() {
 	n.l.wg.Go(func() {
 		defer abort()
 		defer n.close()
+		var answered []func() // they wait for the rejected commands of their batches
 		for b := range n.sent {
 			err := cmp.Or(ctx.Err(), b.unsent)
 			if err == nil {
@@ -173,8 +174,11 @@ func (n *lane) start() {
 				abort()
 				n.pause(false)
 			}
-			if b.answered != nil && n.l.ctx.Err() == nil {
-				b.answered()
+			if b.answered != nil {
+				answered = append(answered, b.answered)
+			}
+			for ; len(answered) > 0 && len(n.rejected) == 0 && n.l.ctx.Err() == nil; answered = answered[1:] {
+				answered[0]()
 			}
 			n.l.budget.Release(b.weight)
 			n.pending.Done()

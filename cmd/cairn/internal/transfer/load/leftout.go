@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/cli/loss"
+	"github.com/cairndb/cairn/cmd/cairn/internal/remote"
 	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/indexdef"
 	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/textfile"
 )
@@ -37,7 +38,8 @@ type LeftOut struct {
 	Occupied func() func(db int) bool
 	// indexes, if set, returns the search indexes that a flush can drop on the target.
 	indexes      func() []indexdef.Definition
-	skipsScripts bool // the load leaves out EVAL and FCALL
+	skipsScripts bool         // the load leaves out EVAL and FCALL
+	scope        remote.Scope // the loader's
 	// interrupted, if set, returns an error once the load has been canceled.
 	interrupted func() error
 
@@ -83,6 +85,9 @@ func (l *LeftOut) note(description string) *leftOutKind {
 
 // fail counts an item that should have been loaded. key may be empty.
 func (l *LeftOut) fail(description, key string) {
+	if key != "" && !l.scope.Selects(key) {
+		return
+	}
 	l.Failed++
 	if l.onFail != nil {
 		l.onFail(description, key)
@@ -159,6 +164,9 @@ func (l *Loader) remark(text string, failed bool) {
 
 // leftOut counts and reports data of a running source that is not copied. key may be empty.
 func (l *Loader) leftOut(description, key string) {
+	if key != "" && !l.Scope.Selects(key) {
+		return
+	}
 	l.failed.Add(1)
 	if key != "" {
 		description += ": " + quoted(key)

@@ -48,19 +48,19 @@ func (a *applier) confineFunction(args []string) ([]string, error) {
 
 // recopyLibraries loads the libraries that a source cluster has and the target lacks. A deletion on
 // one primary removes a library from the target, although other primaries may still have it.
-func (s *Session) recopyLibraries(ctx context.Context) error {
-	l, err := s.openTarget(ctx)
+func (r *replication) recopyLibraries(ctx context.Context) error {
+	l, err := r.openTarget(ctx)
 	if err != nil {
 		return err
 	}
 	list, err := l.callFirst("FUNCTION", "LIST")
 	present := libraryNames(list)
-	for i := 0; err == nil && i < len(s.followers); i++ {
-		err = withConn(ctx, s.Source, s.followers[i].link.state().addr, func(conn *wire.Conn) error {
+	for i := 0; err == nil && i < len(r.followers); i++ {
+		err = withConn(ctx, r.Source, r.followers[i].link.state().addr, func(conn *wire.Conn) error {
 			list, err := conn.Do("FUNCTION", "LIST", "WITHCODE") // the comparison reports an error reply
 			for j, name := range libraryNames(list) {
 				if err == nil && !slices.Contains(present, name) {
-					s.Log("copying the function library %s again", quoted(name))
+					r.Log("copying the function library %s again", quoted(name))
 					present = append(present, name)
 					err = l.callAll(0, "FUNCTION", "LOAD", "REPLACE", list.Elems[j].Field("library_code").Text)
 				}

@@ -1,9 +1,10 @@
-// Package load imports data into a node or cluster: from files, and from a running Redis or Valkey.
+// Package load imports data into a node or cluster: from files, and from a running server.
 //
 // A source yields Records. An applier translates them for the target (apply.go), and a Loader
 // pipelines the result to the owners of the slots (lane.go). While a log of commands is replayed,
 // only the log may delete keys, so the Loader holds the target in import mode (importmode.go).
-// Migration copies a running server, by replication (follow.go, cutover.go) or by SCAN (scan.go).
+// Migration copies a running server: by SCAN (scan.go), or live (follow.go, cutover.go). A live copy
+// replicates Redis (follower.go), and mirrors Cairn through its change feed (mirror.go).
 // Input (input.go) translates a file for the offline load of package bulk.
 //
 // Dataset (dataset.go) is the source for ordinary files, such as CSV.
@@ -29,6 +30,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"github.com/cairndb/cairn/cmd/cairn/compare"
 	"github.com/cairndb/cairn/cmd/cairn/internal/cli/human"
 	"github.com/cairndb/cairn/cmd/cairn/internal/remote"
 	"github.com/cairndb/cairn/engine/keys"
@@ -56,8 +58,8 @@ type Loader struct {
 	OnProblem func(text string)
 	// Input, if set before Load, describes the file that the records come from.
 	Input *LeftOut
-	// Namespace, if set before the first command, confines the load; see namespace.go.
-	Namespace remote.Namespace
+	// Scope, if set before the first command, confines the load; see scope.go.
+	Scope remote.Scope
 	// Overwrite, if set before Load, lets a rollback file replace keys that have changed since.
 	Overwrite bool
 
@@ -65,6 +67,7 @@ type Loader struct {
 	ctx    context.Context
 	cancel context.CancelCauseFunc
 	target
+	peers   []compare.Server        // the other sources of the scope's keys
 	imports *importMode             // nil unless Import was called
 	dialect atomic.Pointer[Dialect] // nil until a command depends on it
 	indexes existingIndexes

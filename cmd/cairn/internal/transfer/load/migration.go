@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/cairndb/cairn/cmd/cairn/compare"
 	"github.com/cairndb/cairn/cmd/cairn/internal/cli/loss"
 	"github.com/cairndb/cairn/cmd/cairn/internal/remote"
 	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/indexdef"
@@ -20,19 +21,37 @@ type Migration struct {
 	Replace        bool // delete the target's keys and functions first
 	// Loss has the losses that the user accepts. loss.NoVerify turns off the comparison.
 	Loss *loss.Policy
-	// Namespace, if set, confines the copy and Replace to the keys with its prefix.
-	Namespace remote.Namespace
+	// Scope confines the copy and Replace.
+	Scope remote.Scope
+	// CursorFile, if set, is where a live copy from Cairn saves its progress, and resumes from.
+	// ReverseCursorFile, if set, receives such a file for the opposite direction at the cutover.
+	CursorFile, ReverseCursorFile string
 	// Log reports events and failed commands as they occur. It is called from several goroutines.
 	Log func(format string, args ...any)
+
+	peers []compare.Server // the other sources of a Live
 }
 
 func (m *Migration) newLoader(ctx context.Context, target wire.Endpoint) (*Loader, error) {
 	l, err := New(ctx, target)
 	if err == nil {
-		l.Namespace, l.OnProblem = m.Namespace, func(text string) { m.Log("%s", text) }
+		m.configure(l)
 	}
 	return l, err
 }
+
+func (m *Migration) configure(l *Loader) {
+	l.Scope, l.peers, l.OnProblem = m.Scope, m.peers, func(text string) { m.Log("%s", text) }
+}
+
+// method is how a migration reads its source.
+type method int
+
+const (
+	byScan method = iota
+	byReplication
+	byFeed
+)
 
 // plan is the result of the checks before a migration.
 type plan struct {
@@ -41,8 +60,9 @@ type plan struct {
 	libraries []string
 	// indexes has the names of the target's own search indexes.
 	indexes []indexdef.Definition
-	// replicated is set for Follow.
-	replicated bool
+	method  method
+	// resumed is the content of Migration.CursorFile, if the copy continues from there.
+	resumed cursorFile
 	// relativeExpiry is set if the source reports TTLs instead of expiry times, as Redis does
 	// before 7.0. A key then expires later on the target, by the time that its command was in
 	// transit.
@@ -57,13 +77,13 @@ type plan struct {
 }
 
 // prepare checks everything that can be checked before the target is changed or the source forks.
-func (m *Migration) prepare(ctx context.Context, t *target, replicated bool) (plan, error) {
+func (m *Migration) prepare(ctx context.Context, t *target, how method) (plan, error) {
 	m.Log("migrating from %s to %s", m.Source, m.Target)
 	source, err := sourceTopology(ctx, m.Source, m.Source.Addr)
 	if err == nil {
 		err = source.Covered()
 	}
-	if err == nil {
+	if err == nil && how != byFeed {
 		err = m.checkCluster(ctx, &source)
 	}
 	if err != nil {
@@ -75,7 +95,10 @@ func (m *Migration) prepare(ctx context.Context, t *target, replicated bool) (pl
 	if err := t.topology.Covered(); err != nil {
 		return plan{}, fmt.Errorf("%s: %w", m.Target, err)
 	}
-	p := plan{source: source, replicated: replicated, targets: t.Primaries()}
+	p := plan{source: source, method: how, targets: t.Primaries()}
+	if p.resumed, err = m.readCursorFile(ctx, t); err != nil {
+		return plan{}, err
+	}
 	p.evictions = m.targetEvictions(ctx, p.targets)
 	identities, dbs, err := m.inspectSource(ctx, &p)
 	if err != nil {
@@ -92,11 +115,14 @@ func (m *Migration) prepare(ctx context.Context, t *target, replicated bool) (pl
 				indexes, _ := indexdef.List(conn) // it may be denied
 				p.indexes = append(p.indexes, indexes...)
 			}
-			return m.checkTargetNode(conn, addr, identities)
+			return m.checkTargetNode(conn, addr, identities, m.Replace || p.resumed.State != "")
 		})
 		if err != nil {
 			return plan{}, err
 		}
+	}
+	if m.Scope.IsPartial() { // the copy fails at a selected key in a database that the target lacks
+		dbs = nil
 	}
 	for _, db := range dbs {
 		if err := t.checkDatabase(ctx, db); err != nil {
@@ -144,8 +170,8 @@ func (m *Migration) inspectSource(ctx context.Context, p *plan) (identities []st
 }
 
 // checkTargetNode verifies that a primary of the target is not part of the source, and that it has
-// no keys unless they are to be replaced: keys that the source lacks would remain.
-func (m *Migration) checkTargetNode(conn *wire.Conn, addr string, source []string) error {
+// no keys unless mayHaveKeys is set: keys that the source lacks would remain.
+func (m *Migration) checkTargetNode(conn *wire.Conn, addr string, source []string, mayHaveKeys bool) error {
 	info, err := conn.Info("default")
 	if err != nil {
 		return fmt.Errorf("cannot check that the target is empty and is not the source: %w", err)
@@ -159,9 +185,9 @@ func (m *Migration) checkTargetNode(conn *wire.Conn, addr string, source []strin
 		return fmt.Errorf("%s is a replica: use the address of its primary", addr)
 	}
 	dbs, err := conn.Databases()
-	if err == nil && len(dbs) > 0 && !m.Replace {
-		if m.Namespace != "" {
-			return m.checkNamespaceEmpty(conn, dbs)
+	if err == nil && len(dbs) > 0 && !mayHaveKeys {
+		if !m.Scope.IsZero() {
+			return m.checkScopeEmpty(conn, dbs)
 		}
 		return fmt.Errorf("%s already has keys, but the target must be empty: use --replace to delete all of its data", addr)
 	}
@@ -195,7 +221,7 @@ func (m *Migration) emptyTarget(l *Loader) error {
 	if !m.Replace {
 		return nil
 	}
-	if m.Namespace != "" {
+	if l.isConfined() {
 		return l.wipe(nil, allDatabases)
 	}
 	if err := l.callAll(0, "FLUSHALL"); err != nil {

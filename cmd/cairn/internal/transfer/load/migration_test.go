@@ -77,14 +77,14 @@ func TestCutoverFromReplica(t *testing.T) {
 func TestCutoverFails(t *testing.T) {
 	testnode.Parallel(t)
 	for name, c := range map[string]struct {
-		injectFault func(t *testing.T, m *testMigration, s *Session, source, target *testnode.Node)
+		injectFault func(t *testing.T, m *testMigration, s testSession, source, target *testnode.Node)
 		want        string
 	}{
-		"lost source": {func(_ *testing.T, _ *testMigration, s *Session, source, _ *testnode.Node) {
+		"lost source": {func(_ *testing.T, _ *testMigration, s testSession, source, _ *testnode.Node) {
 			s.timeout = 200 * time.Millisecond
 			source.Kill()
 		}, "may lack the last writes"},
-		"failed command": {func(t *testing.T, m *testMigration, s *Session, source, target *testnode.Node) {
+		"failed command": {func(t *testing.T, m *testMigration, s testSession, source, target *testnode.Node) {
 			run(t, target, "SET list v")
 			run(t, source, "RPUSH list a")
 			m.awaitLog(t, "RPUSH: WRONGTYPE")
@@ -92,10 +92,10 @@ func TestCutoverFails(t *testing.T) {
 				t.Errorf("the state is %q", text)
 			}
 		}, "1 commands failed"},
-		"foreign key": {func(t *testing.T, _ *testMigration, _ *Session, _, target *testnode.Node) {
+		"foreign key": {func(t *testing.T, _ *testMigration, _ testSession, _, target *testnode.Node) {
 			run(t, target, "SET other v")
 		}, "does not match"},
-		"missing database": {func(t *testing.T, _ *testMigration, _ *Session, source, _ *testnode.Node) {
+		"missing database": {func(t *testing.T, _ *testMigration, _ testSession, source, _ *testnode.Node) {
 			run(t, source, "SELECT 40", "SET k v")
 		}, "needs at least 41"},
 	} {

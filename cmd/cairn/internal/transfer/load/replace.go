@@ -60,6 +60,7 @@ func rebuildsKey(queue [][]string) bool {
 // replacement is a value on its way to the target.
 type replacement struct {
 	valueParts
+	name     string // of the key on the source
 	db, slot int
 	firstID  int64 // the oldest ID that its staging key can have
 
@@ -76,7 +77,7 @@ func (a *applier) boundary(args []string) error {
 	r := a.value
 	a.value = nil
 	if args[0] == beginRecord {
-		a.value = &replacement{key: a.l.Namespace.Key(args[1]), db: a.db, slot: -1}
+		a.value = &replacement{name: args[1], key: a.l.Scope.Key(args[1]), db: a.db, slot: -1}
 		if a.l.topology.Cluster {
 			a.value.slot = slotOf(a.value.key)
 		}

@@ -129,29 +129,29 @@ func (r *rereader) filter(db int, name string, args []string) []string {
 	if !isNondeterministic(name, args) && !slices.ContainsFunc(idx, func(i int) bool { return r.ahead[args[i]] }) {
 		return args
 	}
+	r.markKeys(db, args, idx)
+	return nil
+}
+
+// markKeys marks the keys of a command at some indexes.
+func (r *rereader) markKeys(db int, args []string, idx []int) {
 	for _, i := range idx {
 		r.mark(db, args[i])
 	}
 	if other, ok := targetDB(args); ok {
 		r.mark(other, args[idx[len(idx)-1]])
 	}
-	return nil
 }
 
 // filterItems is filter for a command that consists of independent items, each led by its key.
 func (r *rereader) filterItems(db int, args []string, width int) []string {
-	rest := []string{args[0]}
-	for item := range slices.Chunk(args[1:], width) {
-		if r.ahead[item[0]] || len(item) > 1 && item[1] == "*" {
+	return keepItems(args, width, func(item []string) bool {
+		stale := r.ahead[item[0]] || len(item) > 1 && item[1] == "*"
+		if stale {
 			r.mark(db, item[0])
-		} else {
-			rest = append(rest, item...)
 		}
-	}
-	if len(rest) == 1 {
-		return nil
-	}
-	return rest
+		return !stale
+	})
 }
 
 // postpones reports whether stale keys are waiting for the next round.
@@ -221,12 +221,12 @@ func (r *rereader) copyKey(a *applier, k staleKey) error {
 		return err
 	}
 	if r.queued[k] == skipped { // the command may have written through a rule that the source has dropped
-		stored := a.l.Namespace.Key(k.name)
+		stored := a.l.Scope.Key(k.name)
 		info, err := a.l.call(k.db, slotOf(stored), "TS.INFO", stored)
 		if err != nil {
 			return err
 		}
-		r.markLinks(k.db, a.l.Namespace, info)
+		r.markLinks(k.db, a.l.Scope.Target(), info)
 	}
 	for deadline := time.Now().Add(cutoverTimeout); ; {
 		switch records, err := r.read(a, k); {
@@ -257,7 +257,7 @@ func (a *applier) store(records [][]string) (err error) {
 }
 
 // markLinks marks the source and the destinations in a reply to TS.INFO.
-func (r *rereader) markLinks(db int, n remote.Namespace, info wire.Value) {
+func (r *rereader) markLinks(db int, side remote.Side, info wire.Value) {
 	var linked []string
 	if source := info.Field("sourceKey"); source.Text != "" {
 		linked = append(linked, source.Text)
@@ -267,7 +267,7 @@ func (r *rereader) markLinks(db int, n remote.Namespace, info wire.Value) {
 			linked = append(linked, rule.Elems[0].Text)
 		}
 	}
-	for _, name := range n.Names(linked) {
+	for _, name := range side.Names(linked) {
 		r.mark(db, name)
 	}
 }

@@ -32,7 +32,7 @@ func TestNondeterministicWritesAreReread(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		l.Namespace = namespace
+		l.Scope.Namespace = namespace
 		a := &applier{l: l, live: true, rereader: newRereader(wire.Endpoint{}, source.Addr)}
 		for i := 0; i < len(stream) && err == nil; i++ {
 			replicated, _, _ := strings.Cut(stream[i], "|")

@@ -26,7 +26,12 @@ func (m *Migration) Scan(ctx context.Context, show func(loaded int64)) (loaded i
 	if err != nil {
 		return 0, err
 	}
-	p, err := m.prepare(ctx, &l.target, false)
+	release, err := claimScope(ctx, &l.target, m.Scope)
+	if err != nil {
+		return 0, l.Close(err)
+	}
+	defer release()
+	p, err := m.prepare(ctx, &l.target, byScan)
 	if err == nil && p.unsynced != "" { // Follow needs no such check: the replica rejects PSYNC
 		err = fmt.Errorf("the source %s is a replica that has not synchronized with its primary: wait for that, or use the primary", p.unsynced)
 	}
@@ -78,10 +83,10 @@ func (m *Migration) defineIndexes(ctx context.Context, indexes []indexdef.Defini
 	return err
 }
 
-// scanKeys calls fn with batches of the key names in some databases of a namespace, without its
-// prefix. The batch's database is selected on conn during the call.
-func scanKeys(conn *wire.Conn, n remote.Namespace, dbs []int, fn func(db int, names []string) error) error {
-	first, last := n.Cursors(conn)
+// scanKeys calls fn with batches of the key names in some databases of a side, as the source
+// has them. The batch's database is selected on conn during the call.
+func scanKeys(conn *wire.Conn, side remote.Side, dbs []int, fn func(db int, names []string) error) error {
+	first, last := side.Cursors(conn)
 	selected := 0
 	for _, db := range dbs {
 		if db != selected {
@@ -98,7 +103,7 @@ func scanKeys(conn *wire.Conn, n remote.Namespace, dbs []int, fn func(db int, na
 			if len(v.Elems) != 2 {
 				return errors.New("SCAN: unexpected reply")
 			}
-			if err := fn(db, n.Names(v.Elems[1].Strings())); err != nil {
+			if err := fn(db, side.Names(v.Elems[1].Strings())); err != nil {
 				return err
 			}
 			if cursor = v.Elems[0].Text; cursor == "0" || v.Elems[0].Int() > last {
@@ -167,7 +172,7 @@ func (s *scanner) node(conn *wire.Conn) error {
 	} else if wire.IsReply(v.Err(), "ERR") || wire.IsReply(v.Err(), "NOPERM") {
 		expiry, s.plan.relativeExpiry = "PTTL", true
 	}
-	err = scanKeys(conn, "", dbs, func(db int, names []string) error { return s.values(conn, db, names, expiry) })
+	err = scanKeys(conn, s.Scope.Source(), dbs, func(db int, names []string) error { return s.values(conn, db, names, expiry) })
 	if err == nil {
 		err = s.start()
 	}
@@ -283,6 +288,9 @@ func receive(conn *wire.Conn, key string) (wire.Value, error) {
 
 // functions copies the function libraries.
 func (s *scanner) functions(conn *wire.Conn) error {
+	if s.Scope.IsPartial() {
+		return nil
+	}
 	v, err := conn.Must("FUNCTION", "DUMP")
 	if wire.IsReply(err, "") {
 		// The command is denied, renamed or not supported. Only in the last case is the source

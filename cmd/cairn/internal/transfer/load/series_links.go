@@ -90,7 +90,7 @@ func (r *rereader) relink(l *Loader, conn *wire.Conn, k staleKey, payload string
 	if err != nil && !wire.IsReply(err, "ERR") && !wire.IsReply(err, "WRONGTYPE") { // no longer a series
 		return nil, err
 	}
-	r.markLinks(k.db, "", info)
+	r.markLinks(k.db, l.Scope.Source(), info)
 	links, err := datatype.SeriesLinks(info)
 	if err != nil || len(links.Stored()) == 0 || !isUnlinkedSeries(payload) {
 		return nil, err

@@ -48,27 +48,12 @@ func (f *follower) countSourceKeys(ctx context.Context) (int64, error) {
 // checkCopySize returns errSourceLostData if the target has more than limit keys of this source. It
 // scans, because the target's counts include expired keys and those of other shards.
 func (f *follower) checkCopySize(l *Loader, limit int64) error {
-	count := func(_ int, names []string) error {
-		for _, name := range names {
-			if f.shard == nil || f.shard.Has(slotOf(name)) {
-				limit--
-			}
-		}
-		if limit < 0 {
+	err := l.scanCopy(l.ctx, f.shard, allDatabases, func(_ int, names []string) error {
+		if limit -= int64(len(names)); limit < 0 {
 			return errSourceLostData
 		}
 		return nil
-	}
-	owners, err := l.currentOwners(l.ctx)
-	for i := 0; err == nil && i < len(owners); i++ {
-		err = withConn(l.ctx, l.endpoint, owners[i], func(conn *wire.Conn) error {
-			dbs, err := conn.Databases()
-			if err != nil {
-				return err
-			}
-			return scanKeys(conn, l.Namespace, dbs, count)
-		})
-	}
+	})
 	if wire.IsReply(err, "NOPERM") {
 		return nil
 	}

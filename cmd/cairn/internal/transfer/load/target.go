@@ -233,58 +233,6 @@ func (t *target) explainSelect(conn *wire.Conn, db int, reply string) string {
 	}
 }
 
-// allDatabases stands for every database in wipe.
-const allDatabases = -1
-
-// wipe deletes the keys of some of the source's slots, or of all for nil, from a database.
-func (l *Loader) wipe(slots *wire.Shard, db int) error {
-	if err := l.awaitAll(); err != nil {
-		return err
-	}
-	end, failed := l.auditWipe(slots, db), l.failed.Load()
-	err := l.wipeOnce(slots, db)
-	if err == nil && l.Namespace != "" && l.topology.Cluster {
-		err = l.wipeOnce(slots, db) // a scan ends early if the namespace's slot leaves the node
-	}
-	end(err == nil && l.failed.Load() == failed)
-	return err
-}
-
-func (l *Loader) wipeOnce(slots *wire.Shard, db int) error {
-	owners, err := l.currentOwners(l.ctx)
-	if err != nil {
-		return err
-	}
-	for _, addr := range owners {
-		err := withConn(l.ctx, l.endpoint, addr, func(conn *wire.Conn) (err error) {
-			if l.imports != nil { // otherwise SCAN hides the keys that have expired
-				err = l.imports.join(conn, addr)
-			}
-			dbs := []int{db}
-			if err == nil && db == allDatabases {
-				dbs, err = conn.Databases()
-			}
-			if err != nil {
-				return err
-			}
-			return scanKeys(conn, l.Namespace, dbs, func(db int, names []string) error {
-				for _, name := range names {
-					if key := l.Namespace.Key(name); slots == nil || slots.Has(slotOf(name)) {
-						if err := l.send(db, slotOf(key), []string{"UNLINK", key}); err != nil {
-							return err
-						}
-					}
-				}
-				return nil
-			})
-		})
-		if err != nil {
-			return err
-		}
-	}
-	return l.awaitAll()
-}
-
 // flushFunctions deletes the target's function libraries, if it supports any.
 func (l *Loader) flushFunctions() error {
 	if err := l.callAll(0, "FUNCTION", "FLUSH"); !wire.IsReply(err, "ERR unknown") {

@@ -12,6 +12,8 @@ import (
 	"github.com/cairndb/cairn/cmd/cairn/compare"
 	"github.com/cairndb/cairn/cmd/cairn/internal/cli/human"
 	"github.com/cairndb/cairn/cmd/cairn/internal/cli/loss"
+	"github.com/cairndb/cairn/cmd/cairn/internal/remote"
+	"github.com/cairndb/cairn/engine/keys"
 )
 
 // A migration succeeds only if every key has been equal on both sides since it last changed. After
@@ -77,7 +79,7 @@ type outcome struct {
 
 // compareOptions returns the options that all comparisons of a migration share.
 func (m *Migration) compareOptions(p *plan) compare.Options {
-	options := compare.Options{Namespace: string(m.Namespace), Settle: quickSettle, SkipFunctions: true}
+	options := compare.Options{Scope: m.Scope, Peers: m.peers, Settle: quickSettle, SkipFunctions: true}
 	if p.relativeExpiry {
 		options.TTLTolerance = relativeExpiryTolerance
 	}
@@ -92,7 +94,7 @@ func (m *Migration) checkAccess(ctx context.Context, p *plan) error {
 		return m.Loss.Check(loss.NoVerify, "the copy is not compared with the source")
 	}
 	reads := []string{"DUMP"}
-	if p.replicated && !p.relativeExpiry { // a scan falls back to PTTL
+	if p.method == byReplication && !p.relativeExpiry { // a scan falls back to PTTL
 		reads = append(reads, "PEXPIRETIME")
 	}
 	return m.comparisonError(compare.CheckAccess(ctx, compare.Server{Addr: m.Source.Addr, Dial: m.Source.Dial},
@@ -104,6 +106,8 @@ func (m *Migration) comparisonError(err error) error {
 	case errors.Is(err, compare.ErrDenied):
 		return m.Loss.Check(loss.NoVerify, "the copy cannot be compared with the source, which needs the ACL rules "+
 			"~* +@read +select +function|list on both sides: %v", err)
+	case errors.Is(err, compare.ErrCollision), errors.Is(err, remote.ErrAmbiguousName):
+		return err
 	case err != nil:
 		return fmt.Errorf("the copy is not verified: failed to compare it with the source: %w", err)
 	}
@@ -175,7 +179,7 @@ func (v *verifier) check(ctx context.Context, set keySet, kind passKind, groupsO
 		switch {
 		case kind == livePass && state.Mismatches == maxRecopies+2 && len(out.samples) < shownDifferences:
 			v.Log("the cutover will fail unless this is resolved: %v", d)
-		case kind == lastPass, d.Kind == compare.Extra && !state.Sourced:
+		case kind == lastPass, !state.Sourced && v.mayBeForeign(d):
 		case kind == repairPass, stable && state.Mismatches > 1 && state.Mismatches <= maxRecopies+1:
 			if stale = append(stale, staleKey{d.DB, d.Key}); len(stale) == 1 {
 				first = d
@@ -187,6 +191,12 @@ func (v *verifier) check(ctx context.Context, set keySet, kind passKind, groupsO
 	}
 	v.Log("copying %s again, such as: %v", human.Count(len(stale), "key", "keys"), first)
 	return v.recopy(ctx, stale)
+}
+
+// mayBeForeign reports whether another client may have written a key that the source has not written
+// during the migration, so that a repair could destroy data.
+func (v *verifier) mayBeForeign(d compare.Difference) bool {
+	return (d.Kind == compare.Extra || v.plan.resumed.CutOver) && !keys.IsStaging(d.Key)
 }
 
 func (o *outcome) add(d compare.Difference, stable bool) {
@@ -214,7 +224,7 @@ func (v *verifier) mismatch(out outcome) error {
 func (v *verifier) finish(ctx context.Context) error {
 	options := v.compareOptions(v.plan)
 	options.Keys, options.SkipFunctions, options.Settle = []string{}, false, compare.DefaultSettle
-	options.IgnoreExtra = len(v.plan.libraries) > 0
+	options.IgnoreExtra = len(v.plan.libraries) > 0 || len(v.peers) > 0
 	result, err := v.run(ctx, options)
 	if err != nil {
 		return err

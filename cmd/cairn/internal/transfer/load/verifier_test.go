@@ -18,7 +18,7 @@ import (
 // populate adds far more keys than a sample would cover.
 const populate = "EVAL for\ti=1,5000\tdo\tredis.call('SET','k'..i,i)\tend 0"
 
-func cutover(t *testing.T, s *Session) {
+func cutover(t *testing.T, s testSession) {
 	t.Helper()
 	if err := s.Cutover(); err != nil {
 		t.Fatal(err)
@@ -60,7 +60,7 @@ func TestLiveRecopyAppliesEachWriteOnce(t *testing.T) {
 	run(t, sources[0], "SET bar 1")
 	run(t, sources[1], "SET foo 1")
 	m := migration(t, sources[0].Addr(), target)
-	m.Namespace = "{app}"
+	m.Scope.Namespace = "{app}"
 	s := m.live(t)
 	run(t, target, "MSET {app}foo 50 {app}bar 50 own 1")
 	poll.Until(t, "the keys are repaired", func() bool { return run(t, target, "MGET {app}foo {app}bar").String() == `*[$"1" $"1"]` })
@@ -136,7 +136,7 @@ func keepWriting(t *testing.T, n *testnode.Node, command ...string) (addr string
 }
 
 // cutoverWithoutGrace runs a cutover whose time for stopping the clients has already passed.
-func cutoverWithoutGrace(s *Session) error {
+func cutoverWithoutGrace(s testSession) error {
 	s.writingSince = time.Now().Add(-s.timeout)
 	return s.Cutover()
 }

@@ -16,9 +16,9 @@ import (
 // unnoticed.
 type keyWatch struct {
 	// prepare exempts a connection, which uses RESP3, from the server's idle timeout.
-	prepare   func(*wire.Conn) error
-	namespace remote.Namespace
-	changed   func(name string)
+	prepare func(*wire.Conn) error
+	keys    remote.Side
+	changed func(name string)
 	// changedAll is called if any key may have changed: after a flush or a lost connection.
 	changedAll func()
 
@@ -44,8 +44,8 @@ func subscribe(conn *wire.Conn) error {
 func (w *keyWatch) start(ctx context.Context, side wire.Endpoint, addrs []string) error {
 	w.stop()
 	track := []string{"CLIENT", "TRACKING", "ON", "BCAST"}
-	if w.namespace != "" {
-		track = append(track, "PREFIX", string(w.namespace))
+	if prefix := w.keys.Prefix(); prefix != "" {
+		track = append(track, "PREFIX", prefix)
 	}
 	for _, addr := range addrs {
 		conn, err := side.Dial(ctx, addr)
@@ -84,7 +84,7 @@ func (w *keyWatch) receive(n *watchedNode) {
 		case len(v.Elems) != 2 || v.Elems[1].Null:
 			w.changedAll()
 		default:
-			for _, name := range w.namespace.Names(v.Elems[1].Strings()) {
+			for _, name := range w.keys.Names(v.Elems[1].Strings()) {
 				w.changed(name)
 			}
 		}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/cairndb/cairn/cmd/cairn/compare"
 	"github.com/cairndb/cairn/cmd/cairn/internal/cli/loss"
+	"github.com/cairndb/cairn/cmd/cairn/internal/remote"
 	"github.com/cairndb/cairn/server/wire"
 	"github.com/cairndb/cairn/tools/testnode"
 )
@@ -31,7 +32,7 @@ func namespaceTarget(t *testing.T) *testnode.Node {
 
 func namespaceMigration(t *testing.T, source, target *testnode.Node) *testMigration {
 	m := migration(t, source.Addr(), target)
-	m.Namespace = "{app}"
+	m.Scope.Namespace = "{app}"
 	return m
 }
 
@@ -54,7 +55,7 @@ func TestFollowIntoNamespace(t *testing.T) {
 	}
 	expect(t, target, "MGET {app}{app}k {app}scripted {app}flushed", run(t, source, "MGET {app}k scripted flushed").String())
 	_, err := m.Follow(t.Context())
-	wantError(t, err, "the namespace must be empty")
+	wantError(t, err, "must have no keys in the load's scope")
 
 	run(t, target, "SELECT 5", "SET {app}stale 1")
 	m.Replace = true
@@ -102,7 +103,7 @@ func TestScanIntoNamespace(t *testing.T) {
 	run(t, target, "TS.CREATE {app}a", "TS.CREATE b", "TS.CREATERULE {app}a b AGGREGATION sum 10", "SET {app}extra 1")
 	for _, sample := range []int{0, 20} {
 		result, err := compare.Run(t.Context(), compare.Server{Addr: source.Addr(), Dial: wire.DialContext},
-			compare.Server{Addr: target.Addr(), Dial: wire.DialContext}, compare.Options{Namespace: "{app}", Sample: sample, Settle: time.Millisecond})
+			compare.Server{Addr: target.Addr(), Dial: wire.DialContext}, compare.Options{Scope: m.Scope, Sample: sample, Settle: time.Millisecond})
 		if err != nil || result.Different != 3 {
 			t.Errorf("with a sample of %d: got %v, %v; want differences in a, b and extra", sample, result.Differences, err)
 		}
@@ -111,9 +112,9 @@ func TestScanIntoNamespace(t *testing.T) {
 	run(t, source, "FT.CREATE idx TEMPORARY 1000 SCHEMA a TEXT")
 	wantError(t, m.scan(t), "nothing was deleted")
 	expect(t, target, "EXISTS {app}extra", ":1")
-	m.Namespace = "{empty}"
+	m.Scope.Namespace = "{empty}"
 	wantError(t, m.scan(t), "idx")
-	m.awaitLog(t, errNamespaceSearch.Error())
+	m.awaitLog(t, errScopeSearch.Error())
 	expect(t, target, "FT._LIST", "*[]")
 }
 
@@ -151,18 +152,18 @@ func TestUnknownModuleFailsReplaceCheck(t *testing.T) {
 
 func TestInNamespace(t *testing.T) {
 	testnode.Parallel(t)
-	// "@" marks the prefix.
+	l := &Loader{Scope: remote.Scope{Namespace: "@"}}
 	for _, want := range []string{
 		"bitop and @a @b", "ZUNIONSTORE @a 2 @b @c WEIGHTS 1 2", "TS.MADD @a 1 1 @b 1 1", "TS.CREATERULE @a @b AGGREGATION sum 1",
 		"CMS.MERGE @a 1 @b", "TDIGEST.MERGE @a 1 @b", "JSON.MSET @a $ 1 @b $ 1", "GEORADIUS @a 0 0 1 m STORE @b", "MSETEX 2 @a 1 @b 2",
 		"sort @by store @store ALPHA by nosort get @*->f", "CAIRN.LOADCHUNK @a type field",
 	} {
-		if got, err := inNamespace("@", strings.Fields(strings.ReplaceAll(want, "@", ""))); strings.Join(got, " ") != want {
+		if got, err := l.confine(strings.Fields(strings.ReplaceAll(want, "@", ""))); strings.Join(got, " ") != want {
 			t.Errorf("got %q, %v; want %s", got, err, want)
 		}
 	}
 	for _, args := range splitCommands("evalsha s 1 k; FCALL f 1 k; SWAPDB 0 1; NOSUCH k; FT.DROPINDEX i DD; CAIRN.LOAD a 1 b 2; CAIRN.REPLACE k 0 0 2 DEL k") {
-		if got, err := inNamespace("@", args); err == nil {
+		if got, err := l.confine(args); err == nil {
 			t.Errorf("%q became %q", args, got)
 		}
 	}

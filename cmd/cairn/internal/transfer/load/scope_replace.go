@@ -21,29 +21,29 @@ type replaceCheck struct {
 	allowed map[string]bool // the commands that the target does not deny
 }
 
-// checkReplace is called before Replace deletes the keys of a namespace. A namespace cannot hold
+// checkReplace is called before Replace deletes the keys of a scope. A scope cannot hold
 // everything that a server can, and the copy would detect that only after the deletion.
 func (m *Migration) checkReplace(ctx context.Context, p plan) error {
-	if !m.Replace || m.Namespace == "" || !slices.ContainsFunc(p.targets, func(addr string) bool { return m.mayUseNamespace(ctx, addr) }) {
+	if !m.Replace || m.Scope.IsZero() || !slices.ContainsFunc(p.targets, func(addr string) bool { return m.mayUseScope(ctx, addr) }) {
 		return nil
 	}
 	l, err := New(ctx, m.Target)
 	if err != nil {
 		return err
 	}
-	m.Log("checking the source before the keys of the namespace are deleted")
-	l.Namespace = m.Namespace
+	m.Log("checking the source before the keys of the scope are deleted")
+	l.Scope = m.Scope
 	c := &replaceCheck{l: l, allowed: map[string]bool{}}
 	s := &scanner{Migration: m, plan: &p, l: l, started: true, yield: c.record}
-	if p.replicated { // a user for replication may lack SCAN and DUMP
+	if p.method == byReplication { // a user for replication may lack SCAN and DUMP
 		for i := 0; i < len(p.source.Shards) && err == nil; i++ {
 			err = withConn(ctx, m.Source, p.source.Shards[i].Primary, c.readSnapshot)
 		}
 	} else if err = s.read(ctx); len(s.indexes) > 0 {
-		err = fmt.Errorf("%w, but the source has %s", errNamespaceSearch, indexdef.Names(s.indexes))
+		err = fmt.Errorf("%w, but the source has %s", errScopeSearch, indexdef.Names(s.indexes))
 	}
 	if err = l.Close(err); err != nil {
-		return fmt.Errorf("%w; nothing was deleted (to copy the rest, delete the keys of the namespace first)", err)
+		return fmt.Errorf("%w; nothing was deleted (to copy the rest, delete the keys of the scope first)", err)
 	}
 	return nil
 }
@@ -79,10 +79,10 @@ func (r linkReader) Read(p []byte) (int, error) {
 	return r.conn.Reader().Read(p)
 }
 
-func (m *Migration) mayUseNamespace(ctx context.Context, addr string) bool {
+func (m *Migration) mayUseScope(ctx context.Context, addr string) bool {
 	return withConn(ctx, m.Target, addr, func(conn *wire.Conn) error {
 		dbs, err := conn.Databases()
-		return cmp.Or(err, m.checkNamespaceEmpty(conn, dbs))
+		return cmp.Or(err, m.checkScopeEmpty(conn, dbs))
 	}) != nil
 }
 
@@ -101,6 +101,8 @@ func (c *replaceCheck) record(args []string) error {
 	switch err := cmp.Or(ignoreErr(c.check(args), errValueSkipped), c.failure()); {
 	case err != nil:
 		return err
+	case c.l.Scope.IsPartial() && (args[0] == "FUNCTION" || firstKeyOnly(args[0]) && !c.l.Scope.Selects(args[1])):
+		return nil
 	case args[0] == "FUNCTION":
 		return c.library(args[len(args)-1])
 	case args[0] == "RESTORE" && c.l.rdbVersion == 0:
@@ -127,7 +129,7 @@ func (c *replaceCheck) permission(original []string) error {
 	}
 	c.allowed[original[0]] = true
 	args := slices.Clone(original)
-	args[1] = c.l.Namespace.Key(args[1])
+	args[1] = c.l.Scope.Key(args[1])
 	return withConn(c.l.ctx, c.l.endpoint, c.l.primary(slotOf(args[1])), func(conn *wire.Conn) error {
 		if v, err := conn.Do("MULTI"); err != nil || v.IsError() {
 			return err
@@ -147,7 +149,7 @@ func (c *replaceCheck) library(code string) error {
 	list, err := c.l.callFirst("FUNCTION", "LIST", "WITHCODE")
 	for _, e := range list.Elems {
 		if name := e.Field("library_name").Text; slices.Contains(words, "name="+name) && e.Field("library_code").Text != code {
-			return fmt.Errorf("the function library %s already exists with other code, which a load into a namespace does not replace", quoted(name))
+			return fmt.Errorf("the function library %s already exists with other code, which a load of some of the target's keys does not replace", quoted(name))
 		}
 	}
 	return err

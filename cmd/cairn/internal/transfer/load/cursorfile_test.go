@@ -1,0 +1,70 @@
+package load
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/cairndb/cairn/cmd/cairn/internal/remote"
+	"github.com/cairndb/cairn/tools/testnode"
+)
+
+func TestWayBack(t *testing.T) {
+	testnode.Parallel(t)
+	old, cairn := startRedis(t), namespaceTarget(t)
+	path := filepath.Join(t.TempDir(), "back")
+	run(t, old, "MSET cold 1 changed 1 deleted 1")
+	forward := namespaceMigration(t, old, cairn)
+	forward.ReverseCursorFile = path
+	cutover(t, forward.live(t))
+	run(t, cairn, "SET {app}changed 2 PXAT 4000000000000", "DEL {app}deleted")
+	back := func(target *testnode.Node, scope remote.Scope) *testMigration {
+		m := migration(t, cairn.Addr(), target)
+		m.Replace, m.Scope, m.CursorFile = false, scope, path
+		return m
+	}
+	refused := func(m *testMigration, want string) {
+		t.Helper()
+		_, err := m.Follow(t.Context())
+		wantError(t, err, want)
+	}
+	tenant := remote.Scope{SourceNamespace: "{app}"}
+	refused(back(old, remote.Scope{}), "is for a copy of the keys")
+	refused(back(startRedis(t), tenant), "belongs to another target")
+
+	run(t, old, "CONFIG RESETSTAT")
+	if err := back(old, tenant).live(t).close(nil); err != nil {
+		t.Fatal(err)
+	}
+	run(t, cairn, "SET {app}later 1")
+	s := back(old, tenant).live(t)
+	run(t, cairn, "INCR {app}later")
+	cutover(t, s)
+	expect(t, old, "MGET cold changed deleted later k", `*[$"1" $"2" nil $"2" nil]`)
+	expect(t, old, "PEXPIRETIME changed", ":4000000000000")
+	if stats := run(t, old, "INFO commandstats").Text; !strings.Contains(stats, "cmdstat_restore:calls=3,") {
+		t.Errorf("want three changed values and no copy:\n%s", stats)
+	}
+
+	// The application has moved, so the file must not let the load undo its writes.
+	run(t, old, "SET cold newer")
+	wantError(t, back(old, tenant).live(t).Cutover(), "does not match")
+	expect(t, old, "GET cold", `$"newer"`)
+
+	if err := os.WriteFile(path, []byte("not a cursor"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	refused(back(old, tenant), "is not a cursor file")
+}
+
+func TestReverseCursorNeedsCairn(t *testing.T) {
+	testnode.Parallel(t)
+	source, target := startRedis(t), startRedis(t)
+	run(t, target, "SET kept 1")
+	m := migration(t, source.Addr(), target)
+	m.ReverseCursorFile = filepath.Join(t.TempDir(), "back")
+	_, err := m.Follow(t.Context())
+	wantError(t, err, "--reverse-cursor-file")
+	expect(t, target, "EXISTS kept", ":1")
+}
