@@ -13,6 +13,7 @@ import (
 	"github.com/cairndb/cairn/server/wire"
 	"github.com/cairndb/cairn/tools/poll"
 	"github.com/cairndb/cairn/tools/seeds"
+	"github.com/cairndb/cairn/tools/soak"
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
@@ -136,7 +137,7 @@ func TestMirrorFollowsEdits(t *testing.T) {
 			edit := func(int) string { return randomEdit(random, c.elements) }
 			fillLarge(t, source, c.elements)
 			m := startMirror(t, source, target)
-			for round := range 3 {
+			for round := range soak.Size(1, 10) {
 				pipeline(t, source, 3000, edit)
 				m.expectEqual()
 				pipeline(t, source, 500, edit)
