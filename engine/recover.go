@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -57,7 +58,10 @@ func (l *loader) recover() error {
 	if err := l.loadFormat(); err != nil {
 		return err
 	}
-	if err := l.loadLibraries(); err != nil {
+	if err := l.loadValue("the function libraries", keys.LibrariesKey, &s.libraries); err != nil {
+		return err
+	}
+	if err := l.loadValue("the progress of the standby", keys.StandbyKey, &s.standby); err != nil {
 		return err
 	}
 	if err := l.loadTable(); err != nil {
@@ -138,13 +142,14 @@ func (l *loader) loadTable() error {
 	return nil
 }
 
-func (l *loader) loadLibraries() error {
-	text, err := l.s.db.GetCopy(keys.LibrariesKey)
+// loadValue reads a store-wide value that is kept in memory.
+func (l *loader) loadValue(name string, key []byte, into *atomic.Pointer[[]byte]) error {
+	text, err := l.s.db.GetCopy(key)
 	if err != nil {
-		return fmt.Errorf("engine: reading the function libraries: %w", err)
+		return fmt.Errorf("engine: reading %s: %w", name, err)
 	}
 	if text != nil {
-		l.s.libraries.Store(&text)
+		into.Store(&text)
 	}
 	return nil
 }

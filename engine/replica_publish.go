@@ -242,6 +242,8 @@ func (a *applier) publishStoreWide(key, value []byte) error {
 	case string(keys.LibrariesKey):
 		text := slices.Clone(value)
 		a.s.libraries.Store(&text)
+	case string(keys.StandbyKey):
+		a.s.standby.Store(new(slices.Clone(value)))
 	default:
 		a.s.catalogChanged(key, slices.Clone(value))
 	}

@@ -86,6 +86,7 @@ type Store struct {
 	counters  counters.Table
 	dbs       atomic.Pointer[dbtable.Table]
 	libraries atomic.Pointer[[]byte] // nil if there are none
+	standby   atomic.Pointer[[]byte] // see StandbyProgress
 	format    formatState
 	deltas    deltaState
 	records   *recordcache.Cache

@@ -212,7 +212,8 @@ var storeCostExemptions = map[string]string{
 	"processes all documents or terms of an index": "ft.create ft.alter ft.drop ft.dropindex ft.tagvals ft.spellcheck",
 	"visits each slot that has keys":               "cairn.keys|slots cluster|slot-stats",
 	"changes the node's role or slots, or stops it": `shutdown replicaof slaveof failover client|pause cairn.cut|begin
-		cluster|delslots cluster|delslotsrange cluster|flushslots cluster|flushslot cluster|reset cluster|meet cluster|recover`,
+		cluster|delslots cluster|delslotsrange cluster|flushslots cluster|flushslot cluster|reset cluster|meet cluster|recover
+		cairn.standby|set cairn.standby|sync cairn.standby|writer cairn.standby|save`,
 	"waits for another node":             "wait waitaof cairn.waitsync",
 	"has no reply, or does not use keys": "client|reply replconf pfselftest",
 	"needs the output of another command, and writes one key": `bf.loadchunk cf.loadchunk cairn.loadchunk cairn.replace

@@ -54,7 +54,7 @@ func (x *executor) dispatch(c *conn, args [][]byte) verdict {
 			return v
 		}
 	}
-	if text := x.rejection(cmd); text != "" {
+	if text := x.rejection(c, cmd); text != "" {
 		return x.reject(c, cmd, text)
 	}
 	if !x.blocking && cmd.Weight(len(args), c.reader.Size()) > command.MaxWeight {
@@ -109,9 +109,15 @@ func (x *executor) withoutStore(c *conn, cmd *command.Command, args [][]byte) ve
 
 // rejection returns the error reply if cmd cannot be served because the node is a replica or has
 // too few replicas. A cluster replica redirects writes to its primary instead of rejecting them.
-func (x *executor) rejection(cmd *command.Command) string {
-	if cmd.Flags&command.Write != 0 && !x.node.View().Enabled() {
-		if text := x.node.Replication.WriteRejection(); text != "" {
+func (x *executor) rejection(c *conn, cmd *command.Command) string {
+	if cmd.Flags&command.Write != 0 {
+		text := ""
+		if !x.node.View().Enabled() {
+			text = x.node.Replication.WriteRejection()
+		} else if cmd.Flags&command.Unlocked != 0 { // it skips admission
+			text = x.node.StandbyRejection(c.StandbyWriter)
+		}
+		if text != "" {
 			return text
 		}
 	}
@@ -417,7 +423,7 @@ func (n *footprint) request(k *keyAt) (*command.Command, [][]byte) {
 // footprint collects the keys and slots of a request.
 func (x *executor) footprint(c *conn, cmd *command.Command, args [][]byte) (n footprint) {
 	n.cmd, n.args, n.keys, n.slots = cmd, args, x.keys[:0], x.slots[:0]
-	n.write, n.world, n.adds, n.flags = cmd.Writes(x.node), cmd.Flags&command.World != 0, cmd.MayGrow(), cmd.Flags
+	n.write, n.world, n.adds, n.flags = cmd.Writes(x.node, &c.Session), cmd.Flags&command.World != 0, cmd.MayGrow(), cmd.Flags
 	x.addKeys(&n, c.DB, cmd, args)
 	return n
 }
@@ -645,6 +651,9 @@ func (x *executor) enqueue(c *conn, cmd *command.Command, args [][]byte) verdict
 		}
 	}
 	if cmd.Flags&command.Write != 0 {
+		if text := x.node.StandbyRejection(c.StandbyWriter); text != "" {
+			return x.reject(c, cmd, text)
+		}
 		_, err := x.writableNow(cmd.MayGrow())
 		if view := x.node.View(); errors.Is(err, engine.ErrReplica) && view.Enabled() && view.Self().Primary == "" {
 			err = nil // EXEC is routed again

@@ -86,7 +86,7 @@ func (x *executor) routeQueued(c *conn, cmd *command.Command, n *footprint) verd
 
 // fence checks again whether writes are paused, because a pause may have started before the locks
 // were taken. It also ensures that a cluster primary serves requests only while it holds its lease.
-// Commands wait briefly for a lease that is about to start.
+// Commands wait briefly for a lease that is about to start. A standby cluster rejects writes here.
 func (x *executor) fence(c *conn, cmd *command.Command, view *cluster.View, n *footprint) (redirect string, v verdict) {
 	member := view.Enabled()
 	if view.StoreMissing() && view.Self().Primary == "" && (n.keyspace || n.write || len(n.keys) > 0) && !x.serving {
@@ -107,6 +107,15 @@ func (x *executor) fence(c *conn, cmd *command.Command, view *cluster.View, n *f
 	// (Store.Freeze) or, if it cannot write, withholds the replies of leased commands (mayReply).
 	if !x.serving || !x.node.Cluster.Leads() {
 		return x.waitAtGate(c)
+	}
+	if n.write {
+		switch text := x.node.StandbyRejection(c.StandbyWriter); {
+		case text == "":
+		case n.inScript: // it is rolled back, and runs again without the permission to write
+			return "", wouldBlock
+		default:
+			return "", x.reject(c, cmd, text)
+		}
 	}
 	c.leased = true
 	return "", proceed

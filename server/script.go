@@ -31,7 +31,7 @@ func (x *executor) admitScriptCommand(cmd *command.Command, args [][]byte) (reje
 	n.inScript = true
 	switch {
 	case n.write && !x.writes:
-		return x.handleReadOnlyWrite()
+		return x.handleReadOnlyWrite(c)
 	case n.world && !x.txn.HasWorld():
 		return "", false
 	}
@@ -99,9 +99,12 @@ func (x *executor) isCheap(n *footprint) bool {
 	return n.cmd.Flags&command.Slow == 0 && x.scriptWeight <= command.MaxWeight && (n.cmd.Costly == nil || !n.cmd.Costly(n.args))
 }
 
-// handleReadOnlyWrite handles a write by a script that is running read-only because the store did
+// handleReadOnlyWrite handles a write by a script that is running read-only because the node did
 // not accept writes when it started.
-func (x *executor) handleReadOnlyWrite() (rejection string, ok bool) {
+func (x *executor) handleReadOnlyWrite(c *conn) (rejection string, ok bool) {
+	if text := x.node.StandbyRejection(c.StandbyWriter); text != "" {
+		return text, true
+	}
 	if _, err := x.store.TryAdmitWrite(); err != nil {
 		return command.ErrorText(err), true
 	}

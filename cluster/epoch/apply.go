@@ -67,6 +67,8 @@ func decide(t *Table, r *Request) Result {
 		res = t.forget(r)
 	case OpDropped:
 		res = t.dropped(r)
+	case OpStandby:
+		res = t.setStandby(r)
 	case OpDissolve:
 		return t.dissolve(r)
 	default:

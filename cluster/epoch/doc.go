@@ -13,6 +13,8 @@
 // proposer has seen. apply is a pure function. Propose may be called on any node, and a request
 // that is retried with the same ID is granted only once.
 //
+// The table also holds the cluster's role in a pair with a standby cluster (standby.go).
+//
 // # Membership
 //
 // Up to five nodes vote, spread across zones, hosts and shards (placement.go). Only voters are Raft

@@ -20,6 +20,7 @@ const formatVersion = 1
 //	n(uvarint) n × inSync(20)
 //	n(uvarint) n × ( first(uvarint) last-first(uvarint) epoch(uvarint) )
 //	table, if the operation is OpAdopt
+//	standby record, if the operation is OpStandby
 //
 // An all-zero ID means none.
 func appendRequest(b []byte, r *Request) []byte {
@@ -41,6 +42,9 @@ func appendRequest(b []byte, r *Request) []byte {
 	}
 	if r.Op == OpAdopt && r.Table != nil {
 		b = appendTable(b, r.Table, false)
+	}
+	if r.Op == OpStandby {
+		b = r.Standby.append(b)
 	}
 	return b
 }
@@ -71,6 +75,9 @@ func decodeRequest(b []byte) (*Request, error) {
 			return nil, err
 		}
 	}
+	if r.Op == OpStandby {
+		r.Standby = d.standby()
+	}
 	if !d.Complete() || flags > 7 {
 		return nil, errEncoding
 	}
@@ -81,6 +88,7 @@ func decodeRequest(b []byte) (*Request, error) {
 // sent to followers, which omit the results of recent requests:
 //
 //	format(1) flags(1) cluster(20) into(20) generation version epoch lastNumber (uvarints)
+//	standby record, if flagged
 //	n(uvarint) n × voter(20)
 //	n(uvarint) n × shard: number epoch revision (uvarints) id(20) primary(20) flags(1)
 //	               members inSync, and PendingDrop if flagged:
@@ -88,13 +96,17 @@ func decodeRequest(b []byte) (*Request, error) {
 //	runs until all slots are described: length(uvarint) number(uvarint) epoch(uvarint)
 //	n(uvarint) n × answer: request(16) outcome(1) epoch(uvarint) version(uvarint)
 func appendTable(b []byte, t *Table, answers bool) []byte {
-	b = append(b, formatVersion, bit(t.Granted, 1))
+	paired := t.Standby.Role != RoleNone
+	b = append(b, formatVersion, bit(t.Granted, 1)|bit(paired, 2))
 	b = t.Cluster.Append(b)
 	b = t.YieldedTo.Append(b)
 	b = binary.AppendUvarint(b, t.Generation)
 	b = binary.AppendUvarint(b, t.Version)
 	b = binary.AppendUvarint(b, t.Epoch)
 	b = binary.AppendUvarint(b, uint64(t.lastNumber))
+	if paired {
+		b = t.Standby.append(b)
+	}
 	b = appendIDs(b, t.Voters)
 	b = binary.AppendUvarint(b, uint64(len(t.Shards)))
 	for _, s := range t.Shards {
@@ -159,10 +171,13 @@ func (d *decoder) table() (*Table, error) {
 		return nil, errEncoding
 	}
 	flags := d.Byte()
-	t := &Table{Granted: flags == 1, slots: new([slotmap.Slots]slot)}
+	t := &Table{Granted: flags&1 != 0, slots: new([slotmap.Slots]slot)}
 	t.Cluster, t.YieldedTo = d.id(), d.id()
 	t.Generation, t.Version, t.Epoch = d.Uvarint(), d.Uvarint(), d.Uvarint()
 	t.lastNumber = d.Uvarint32()
+	if flags&2 != 0 {
+		t.Standby = d.standby()
+	}
 	t.Voters = d.ids()
 	for range d.Count(maxMembers, 46) {
 		t.Shards = append(t.Shards, d.shard())
@@ -183,7 +198,7 @@ func (d *decoder) table() (*Table, error) {
 		a.result = d.result()
 		t.recent = append(t.recent, a)
 	}
-	if d.Failed() || flags > 1 {
+	if d.Failed() || flags > 3 {
 		return nil, errEncoding
 	}
 	return t, t.check()

@@ -45,6 +45,8 @@ const (
 	// OpDropped records that Node, the primary of Shard with epoch Expect, has dropped its data for
 	// Slots, and removes them from PendingDrop.
 	OpDropped Op = 9
+	// OpStandby replaces the standby record with Standby, which must have the next generation.
+	OpStandby Op = 10
 )
 
 // RequestID identifies a request across retries.
@@ -80,6 +82,7 @@ type Request struct {
 	InSync   []slotmap.NodeID
 	Slots    []SlotsAt
 	Table    *Table
+	Standby  Standby
 }
 
 // Outcome is the Raft group's decision on a request. Its values are persisted and must not change.

@@ -74,6 +74,8 @@ type Table struct {
 	Voters []slotmap.NodeID
 	// Shards is sorted by ID.
 	Shards []*Shard
+	// Standby is the cluster's role in a pair of clusters.
+	Standby Standby
 
 	slots      *[slotmap.Slots]slot
 	lastNumber uint32

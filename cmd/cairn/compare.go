@@ -178,8 +178,13 @@ func (c *compareCmd) summarize(w io.Writer, result compare.Result, err error) er
 	return err
 }
 
-// server combines an address with the flags of its side and the global ones.
 func (f *sideFlags) server(out *output, address, password string, global *accessFlags) (compare.Server, error) {
+	e, err := f.endpoint(out, address, password, global)
+	return compare.Server{Addr: e.Addr, Dial: e.Dial}, err
+}
+
+// endpoint combines an address with the flags of its side and the global ones.
+func (f *sideFlags) endpoint(out *output, address, password string, global *accessFlags) (wire.Endpoint, error) {
 	access := wire.Access{CACert: cmp.Or(f.CACert, global.CACert), Cert: global.Cert, Key: global.Key}
 	if f.Cert != "" || f.Key != "" {
 		access.Cert, access.Key = f.Cert, f.Key
@@ -193,18 +198,18 @@ func (f *sideFlags) server(out *output, address, password string, global *access
 		e, err = global.with(password).ParseEndpoint(address)
 	}
 	if err != nil {
-		return compare.Server{}, err
+		return wire.Endpoint{}, err
 	}
 	if f.CACert+f.Cert+f.Key != "" && (!isURL || e.TLS == nil) {
-		return compare.Server{}, errors.New("certificates for one side need a rediss:// URL")
+		return wire.Endpoint{}, errors.New("certificates for one side need a rediss:// URL")
 	}
 	if err := f.Login.override(out, &e.Password, &e.Source); err != nil {
-		return compare.Server{}, err
+		return wire.Endpoint{}, err
 	}
 	e.User = cmp.Or(f.User, e.User)
 	if f.User != "" && e.Password == "" {
-		return compare.Server{}, errors.New("a user needs a password")
+		return wire.Endpoint{}, errors.New("a user needs a password")
 	}
 	e.Pin = new(wire.Pin)
-	return compare.Server{Addr: e.Addr, Dial: e.Dial}, nil
+	return e, nil
 }

@@ -29,6 +29,7 @@ var tasks = []struct {
 	{"Configure and maintain:", []string{"cluster config get", "cluster config set", "cluster acl", "cluster failover", "cluster restart"}},
 	{"Back up:", []string{"backup now", "backup list", "backup verify", "backup keep", "backup prune", "backup key", "backup resolve"}},
 	{"Restore:", []string{"restore", "cluster restore", "keys history", "keys show"}},
+	{"Keep a standby cluster:", []string{"standby run", "standby status", "standby switchover", "standby promote", "standby rejoin"}},
 	{"Verify and repair:", []string{"cluster scrub", "check", "repair-log", "cluster recover"}},
 	{"Get help:", []string{"help", "completion", "version"}},
 }

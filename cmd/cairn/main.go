@@ -58,6 +58,7 @@ type commandLine struct {
 	Changes   changesCmd   `cmd:"" help:"Print the changes of a node or cluster as JSON Lines, with a cursor to resume from."`
 	Load      loadCmd      `cmd:"" aliases:"import" help:"Bulk-load a node or cluster from a file, standard input, a running Redis or a demo data set."`
 	Compare   compareCmd   `cmd:"" help:"Verify that two servers or clusters (Redis, Valkey or Cairn) hold the same data."`
+	Standby   standbyCmd   `cmd:"" help:"Keep a standby cluster at another site, and switch over to it."`
 	Backup    backupCmd    `cmd:"" help:"Create, list, verify and prune backups."`
 	Restore   restoreCmd   `cmd:"" help:"Restore a named backup or any point in time."`
 	Check     checkCmd     `cmd:"" help:"Verify a data directory: log, store, counters and expiry index."`

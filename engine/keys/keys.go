@@ -20,6 +20,7 @@
 //	0xF0 'l' key                        → marker: the stored key has missed a logged delta
 //	0xF0 's'                            → summary written by a clean shutdown
 //	0xF0 'v'                            → data format, one byte; absent in format 1
+//	0xF0 'w'                            → progress of a standby cluster's writer
 //
 // The slot and all other fixed-width integers are big endian, so that byte order matches numeric
 // order. A slot is at most 0x3FFF, so no slot's range reaches 0xF0. Any change requires a new
@@ -79,8 +80,8 @@ const (
 // MetaOverhead is the length of a meta key without the user key.
 const MetaOverhead = metaLen
 
-// The node-local keys. Except for the database table, the libraries, the catalog and the format,
-// they never appear in the log.
+// The node-local keys. Except for the database table, the libraries, the catalog, the format and the
+// progress of a standby, they never appear in the log.
 var (
 	NodePrefix       = []byte{nodePrefix} // common prefix
 	AppliedKey       = []byte{nodePrefix, 'a'}
@@ -91,6 +92,7 @@ var (
 	StalePrefix      = []byte{nodePrefix, 'l'}
 	SummaryKey       = []byte{nodePrefix, 's'}
 	FormatKey        = []byte{nodePrefix, 'v'}
+	StandbyKey       = []byte{nodePrefix, 'w'}
 	CatalogPrefix    = []byte{nodePrefix, 'i'}
 	CatalogEnd       = []byte{nodePrefix, 'i' + 1} // exclusive upper bound of the catalog
 )

@@ -217,6 +217,17 @@ func (u *Users) SharedState() (state SharedState) {
 	return state
 }
 
+// SharedRules returns the rules of each shared user, which are empty for a deleted one.
+func (u *Users) SharedRules() map[string]string {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	rules := make(map[string]string, len(u.shared))
+	for name, s := range u.shared {
+		rules[name] = s.Rules
+	}
+	return rules
+}
+
 // SharedText returns the shared definitions, merged with any newer updates, in the format that
 // ParseShared reads. Each user has one line:
 //

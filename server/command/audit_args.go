@@ -30,7 +30,8 @@ var publicArgs = func() map[string]int {
 			function|flush script|flush cairn.purge|start cairn.scrub|start cluster|addslots
 			cluster|addslotsrange cluster|delslots cluster|delslotsrange cluster|failover cluster|flushslot
 			cluster|forget cluster|replicate cluster|reset cluster|set-config-epoch cluster|setslot
-			cluster|trimslots cluster|migrateslots cluster|migration`,
+			cluster|trimslots cluster|migrateslots cluster|migration cairn.standby|set cairn.standby|sync
+			cairn.standby|writer`,
 	} {
 		for name := range strings.FieldsSeq(names) {
 			counts[name] = count

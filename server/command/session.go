@@ -44,6 +44,8 @@ type Session struct {
 	Replay Replay
 	// Transfer is set between CAIRN.TRANSFER BEGIN and SYNC.
 	Transfer *keymigrate.Transfer
+	// StandbyWriter is the generation from CAIRN.STANDBY WRITER, or 0.
+	StandbyWriter uint64
 
 	table      *Table
 	user       *acl.User
@@ -169,7 +171,7 @@ func (s *Session) Reset(n *node.Node) {
 	s.Fieldsets, s.Redirects = Fieldsets{}, false
 	s.askedSentinel, s.usedDatabase = false, false
 	s.SetImportSource(n, false)
-	s.Replay = Replay{}
+	s.Replay, s.StandbyWriter = Replay{}, 0
 	s.Out.Proto3 = false
 	s.setUser(n.Users.Default())
 	s.Authed = n.Users.Open()

@@ -10,12 +10,12 @@ import (
 )
 
 // Writes reports whether n runs the command as a write. This includes a CachesResult command while
-// the node accepts writes.
-func (c *Command) Writes(n *node.Node) bool {
+// the node accepts the session's writes.
+func (c *Command) Writes(n *node.Node, s *Session) bool {
 	if c.Flags&(Write|CachesResult) != CachesResult {
 		return c.Flags&Write != 0
 	}
-	if n.Replication.WriteRejection() != "" {
+	if n.Replication.WriteRejection() != "" || n.StandbyRejection(s.StandbyWriter) != "" {
 		return false
 	}
 	ok, err := n.Store.TryAdmitWrite()

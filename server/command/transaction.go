@@ -183,7 +183,7 @@ func (s *Session) QueueNeeds(n *node.Node, slots []uint16) (needs QueueNeeds) {
 			needs.Scripts, needs.World = true, needs.World || !revocable
 		}
 		revocable = revocable && !irrevocable(q)
-		needs.Write = needs.Write || q.Cmd.Writes(n)
+		needs.Write = needs.Write || q.Cmd.Writes(n, s)
 		needs.World = needs.World || q.Cmd.Flags&(World|UsesIndexes) != 0
 		waits := q.Cmd.WaitsForOthers(n.Cluster != nil) || n.Cluster != nil && setsClusterWide(q.Cmd, q.Args)
 		needs.Waits = needs.Waits || waits

@@ -9,7 +9,8 @@ import (
 
 // unauditedCommands lists the commands that Redis flags as dangerous but that the audit log omits:
 // those that monitoring tools and clients send constantly, and single-key writes.
-var unauditedCommands = []string{"info", "role", "cairn.purge|backups", "cairn.purge|help", "cairn.purge|status", "cairn.scrub|help", "cairn.scrub|status", "lastsave", "keys", "sort", "sort_ro", "ft.tagvals", "memory|bigkeys", "restore", "restore-asking", "cairn.load", "cairn.transfer", "cairn.proxy|ticket"}
+var unauditedCommands = []string{"info", "role", "cairn.purge|backups", "cairn.purge|help", "cairn.purge|status", "cairn.scrub|help", "cairn.scrub|status", "lastsave", "keys", "sort", "sort_ro", "ft.tagvals", "memory|bigkeys", "restore", "restore-asking", "cairn.load", "cairn.transfer", "cairn.proxy|ticket",
+	"cairn.standby|catalog", "cairn.standby|progress", "cairn.standby|record", "cairn.standby|save", "cairn.standby|users"}
 
 // TestDangerousCommandsAreAudited checks that every command that Redis flags as dangerous is either
 // audited or listed in routine.

@@ -127,6 +127,7 @@ var cairnFields = []field{
 	{"cluster_group_epoch", "cairn_group_epoch", 0, "Latest epoch granted by the Raft group; increases with each failover and slot migration"},
 	{"cluster_group_term", "cairn_group_term", 0, "Current Raft term; increases with each leader election"},
 	{"cluster_lease_ms", "cairn_lease_seconds", 1e-3, "Time remaining on this primary's lease"},
+	{"standby_lag_ms", "cairn_standby_lag_seconds", 1e-3, "On a standby cluster: age of the oldest write that this shard may lack"},
 	{"cluster_slot_migration_exports", "cairn_slot_moves_out", 0, "Outgoing slot migrations in progress"},
 	{"cluster_slot_migration_imports", "cairn_slot_moves_in", 0, "Incoming slot migrations in progress"},
 	{"cluster_slot_migration_remaining_bytes", "cairn_slot_moves_remaining_bytes", 0, "Bytes that slot migrations in progress have yet to send"},

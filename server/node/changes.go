@@ -48,17 +48,24 @@ func (n *Node) ReadChanges(ctx context.Context, read func(*engine.Store, *slotma
 	}
 	ctx, cancel := context.WithTimeout(ctx, feedSyncTimeout)
 	defer cancel()
-	defer context.AfterFunc(primaryTerm, cancel)()
-	reach := b.Position.Reach
-	final := n.waitFinal(ctx, store, reach) && n.Replication.Acks().WaitInSync(ctx, reach, replication.Stable) == nil
+	final := n.waitInSync(ctx, primaryTerm, store, b.Position.Reach)
 	// A node that has stepped down awaits no replicas.
 	if err := n.checkServesFeed(store); err != nil {
 		return nil, nil, err
 	}
-	if !final || primaryTerm.Err() != nil {
+	if !final {
 		return nil, nil, cluster.TryAgain("The changes are not yet stored by the primary and its in-sync replicas")
 	}
 	return b, covered, nil
+}
+
+// waitInSync reports whether the primary and its in-sync set have stored the log up to offset, within
+// one primary term.
+func (n *Node) waitInSync(ctx, primaryTerm context.Context, store *engine.Store, offset engine.Offset) bool {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(primaryTerm, cancel)()
+	return n.waitFinal(ctx, store, offset) && n.Replication.Acks().WaitInSync(ctx, offset, replication.Stable) == nil && primaryTerm.Err() == nil
 }
 
 func (n *Node) readChangesPinned(read func(*engine.Store, *slotmap.Set) (*feed.Batch, error)) (*engine.Store, *feed.Batch, *slotmap.Set, error) {

@@ -4,17 +4,19 @@ import (
 	"bytes"
 	"sync"
 
+	"github.com/cairndb/cairn/cluster/epoch"
 	"github.com/cairndb/cairn/engine"
 )
 
 // ImportMode suspends the deletion of expired keys while another server's history is replayed: as
-// long as a connection is an import source, or the directive import-mode is set. Tying it to
-// connections means that expiry resumes if the importing tool dies.
+// long as a connection is an import source, the directive import-mode is set, or the cluster is a
+// standby. Tying it to connections means that expiry resumes if the importing tool dies.
 type ImportMode struct {
 	mu         sync.Mutex
 	store      *engine.Store
 	sources    int
 	configured bool
+	standby    bool
 	// current holds, by connection ID, the key that each source used last. A large value arrives as
 	// consecutive commands, and would be truncated if its key were evicted between them.
 	current map[uint64][]byte
@@ -58,7 +60,20 @@ func (m *ImportMode) State() (sources int, active bool) {
 	return m.sources, m.active()
 }
 
-func (m *ImportMode) active() bool { return m.sources > 0 || m.configured }
+func (m *ImportMode) active() bool { return m.sources > 0 || m.configured || m.standby }
+
+// followStandby applies the standby record, and reports whether the cluster has stopped accepting
+// the writes of clients. It reads the record under the lock, so that an older one cannot win.
+func (m *ImportMode) followStandby(record func() epoch.Standby) (fenced bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if record().Role.RejectsClients() == m.standby {
+		return false
+	}
+	m.standby = !m.standby
+	m.apply()
+	return m.standby
+}
 
 // adopt applies the mode to the node's new store, so that it survives a replica's full sync.
 func (m *ImportMode) adopt(store *engine.Store) { m.update(func() { m.store = store }) }
@@ -67,14 +82,18 @@ func (m *ImportMode) update(change func()) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	change()
+	m.apply()
+}
+
+func (m *ImportMode) apply() {
 	if m.sources == 0 {
 		clear(m.current)
 	}
 	if m.store != nil {
 		m.store.SuspendExpiry(m.active())
-		// Only the directive suspends eviction. If import connections also suspended it, a bulk
-		// load would make all writes to a full cache fail.
-		m.store.SuspendEviction(m.configured)
+		// If import connections also suspended eviction, a bulk load would make all writes to a full
+		// cache fail.
+		m.store.SuspendEviction(m.configured || m.standby)
 	}
 }
 

@@ -249,6 +249,7 @@ func New(o Options) *Node {
 	n.Events = &Events{node: n}
 	n.Events.MaxBytes.Store(defaultMaxEventBytes)
 	n.followImportMode() // before adopt, which would otherwise resume expiry for a moment
+	n.applyStandby()
 	n.adopt(store)
 	n.Events.watchConfig()
 	n.limitTracking()
@@ -261,6 +262,7 @@ func New(o Options) *Node {
 		n.startRelay()
 		n.Go(func() { n.UserStore.Run(n.ctx) })
 		n.Go(n.watchPrimary)
+		n.Go(n.watchStandby)
 	}
 	n.Search.Start()
 	return n

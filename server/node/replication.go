@@ -152,6 +152,7 @@ func (r *Replication) Freeze() error {
 // Promote makes the node a primary.
 func (r *Replication) Promote() error {
 	defer r.node.killSlowScripts()() // the primary's last changes may wait for scripts
+	r.node.applyStandby()            // before the store starts to expire keys
 	followed := r.node.CurrentStore().Following()
 	if err := r.Manager.Promote(); err != nil {
 		return err

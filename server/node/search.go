@@ -99,6 +99,11 @@ func (h searchHost) WriteDelay(keys [][]byte) <-chan struct{} {
 			return wait
 		}
 	}
+	if len(keys) > 0 && h.n.Cluster != nil { // a deletion that began before the cluster was fenced
+		if changed := h.n.Cluster.ViewChanged(); h.n.StandbyRejection(0) != "" {
+			return changed
+		}
+	}
 	if sent := &h.n.Migrations.InFlight; sent.Any() {
 		for _, key := range keys {
 			if wait := sent.WaitChan(key); wait != nil {

@@ -21,6 +21,8 @@ type Endpoint struct {
 	Dialer         Dialer         // nil for the operating system's network
 	Source         PasswordSource // see Access.Source
 	Pin            *Pin           // see Access.Pin
+	// Prepare, if set, is the last step of Dial. It sets up the session of each new connection.
+	Prepare func(*Conn) error
 
 	caCert string // see Access.CACert
 }
@@ -101,7 +103,10 @@ func (e Endpoint) Dial(ctx context.Context, addr string) (*Conn, error) {
 		return nil, err
 	}
 	defer c.CloseOnDone(ctx)()
-	if err := e.Pin.Check(c); err != nil {
+	if err = e.Pin.Check(c); err == nil && e.Prepare != nil {
+		err = e.Prepare(c)
+	}
+	if err != nil {
 		_ = c.Close()
 		return nil, err
 	}

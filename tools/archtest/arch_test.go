@@ -165,6 +165,7 @@ var ranks = map[string]int{
 	"cmd/cairn/internal/node/datadir":           111,
 	"cmd/cairn/internal/node/logging":           111,
 	"cmd/cairn/internal/node/tuning":            111,
+	"cmd/cairn/internal/operate/standby":        117,
 	"cmd/cairn/internal/operate/reconciler":     115,
 	"cmd/cairn/internal/operate/lifecycle":      114,
 	"cmd/cairn/internal/operate/devcluster":     114,

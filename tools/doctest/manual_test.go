@@ -47,6 +47,11 @@ func TestGuidesOnSingleNode(t *testing.T) {
 	}
 }
 
+func TestStandbyGuide(t *testing.T) {
+	testnode.Parallel(t)
+	newShell(t, "7000").follow("docs/guides/standby.md")
+}
+
 // dataTypeGuides reads the manual's index, so that a new guide is tested once it is listed.
 func dataTypeGuides(t *testing.T) (pages []string) {
 	row := regexp.MustCompile(`(?m)^\| Data types \|.*`).FindString(readPage(t, "docs/README.md"))

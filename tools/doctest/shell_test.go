@@ -38,7 +38,7 @@ var (
 		"make demo-data":         "bin/cairn load --demo auto --addr 127.0.0.1:7000" + soak.Size(" --limit 2000", ""),
 		"bin/cairn console 7000": "bin/cairn console 7000 --listen 127.0.0.1:7900",
 	}
-	runsUntilStopped = regexp.MustCompile(`^bin/cairn (cluster up|server|console) `)
+	runsUntilStopped = regexp.MustCompile(`^(bin/)?cairn (cluster up|server|console|standby run) `)
 	choosesFormat    = regexp.MustCompile(` --(raw|json) `)
 )
 

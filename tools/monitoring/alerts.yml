@@ -248,6 +248,14 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} reports high replication lag"
           description: "If the primary fails now, the latest writes are lost. cairn cluster status HOST:PORT shows the lag."
+      - alert: CairnStandbyBehind
+        # Every node of the standby has the metric, so the alert is grouped by cluster.
+        expr: max by (cluster_id) (cairn_standby_lag_seconds * on (job, instance) group_left (cluster_id) cairn_cluster_info) > 60
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "The standby cluster {{ $labels.cluster_id }} is {{ $value | humanizeDuration }} behind"
+          description: "If the active site is lost now, so are the writes of that time. See cairn standby status HOST:PORT, and the log of cairn standby run."
       - alert: CairnBackupBehind
         expr: cairn_backup_state{state=~"behind|hole"} == 1
         for: 10m

@@ -152,6 +152,20 @@ tests:
         eval_time: 20m
         exp_samples:
           - {labels: '{alertname="CairnWritesFailing", instance="slow"}', value: 1}
+  - name: A standby that stays behind raises one alert
+    interval: 1m
+    input_series:
+      - {series: 'cairn_cluster_info{job="cairn", instance="a", cluster_id="stopped"}', values: 1x20}
+      - {series: 'cairn_cluster_info{job="cairn", instance="b", cluster_id="stopped"}', values: 1x20}
+      - {series: 'cairn_cluster_info{job="cairn", instance="c", cluster_id="restarted"}', values: 1x20}
+      - {series: 'cairn_standby_lag_seconds{job="cairn", instance="a"}', values: 0+60x20}
+      - {series: 'cairn_standby_lag_seconds{job="cairn", instance="b"}', values: 0+60x20}
+      - {series: 'cairn_standby_lag_seconds{job="cairn", instance="c"}', values: 0+60x3 1x16}
+    promql_expr_test:
+      - expr: count by (cluster_id) (last_over_time(ALERTS{alertname="CairnStandbyBehind", alertstate="firing"}[20m]))
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{cluster_id="stopped"}', value: 1}
   - name: The metrics of a Redis exporter raise no alert
     interval: 1m
     input_series:

@@ -39,6 +39,7 @@ func TestMetricsExist(t *testing.T) {
 		}
 	}
 	delete(asked, "cairn_cluster_peer_unreachable") // exists only during a fault; see scenarios
+	delete(asked, "cairn_standby_lag_seconds")      // exists only on a standby; cmd/cairn tests it
 	maps.DeleteFunc(asked, func(name string, _ bool) bool { return strings.HasPrefix(name, "cairn_reconcile_") })
 	if len(asked) < 30 {
 		t.Fatalf("the files use only %d metrics", len(asked))

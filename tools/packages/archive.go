@@ -22,7 +22,7 @@ func (r *release) archive(b built, program []byte) (string, error) {
 	}
 	files = append(files, manual...)
 	if b.os == "linux" {
-		for _, name := range []string{"cairn.service", "cairn-proxy.service", "proxy.env"} {
+		for _, name := range []string{"cairn.service", "cairn-proxy.service", "proxy.env", "cairn-standby.service", "standby.env"} {
 			text, err := onLinux.ReadFile("linux/" + name)
 			if err != nil {
 				return "", err

@@ -55,6 +55,8 @@ func (r *release) installed(program []byte) ([]file, error) {
 		{"cairn.service", file{path: "/usr/lib/systemd/system/cairn.service", mode: 0o644}},
 		{"cairn-proxy.service", file{path: "/usr/lib/systemd/system/cairn-proxy.service", mode: 0o644}},
 		{"proxy.env", file{path: "/etc/cairn/proxy.env", mode: 0o600, config: true}}, // systemd reads it as root
+		{"cairn-standby.service", file{path: "/usr/lib/systemd/system/cairn-standby.service", mode: 0o644}},
+		{"standby.env", file{path: "/etc/cairn/standby.env", mode: 0o600, config: true}},
 		{"cairn.logrotate", file{path: "/etc/logrotate.d/cairn", mode: 0o644, config: true}},
 	} {
 		if f.content, err = onLinux.ReadFile("linux/" + f.source); err != nil {

@@ -59,7 +59,7 @@ func checkUnits(t *testing.T, archive, rpm []byte) {
 		t.Fatal(err)
 	}
 	text, err := io.ReadAll(z)
-	for _, file := range []string{"cairn.service", "cairn-proxy.service", "proxy.env"} {
+	for _, file := range []string{"cairn.service", "cairn-proxy.service", "proxy.env", "cairn-standby.service", "standby.env"} {
 		if entry := []byte(file + "\x00"); err != nil || !bytes.Contains(text, entry) || !bytes.Contains(rpm, entry) {
 			t.Errorf("the archive or the rpm lacks %s: %v", file, err)
 		}

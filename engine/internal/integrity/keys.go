@@ -57,7 +57,8 @@ func (c *checker) checkKey(key, value []byte) {
 
 func (c *checker) checkNodeKey(key, value []byte) {
 	switch string(key) {
-	case string(keys.AppliedKey), string(keys.ReachedDirectKey), string(keys.ReachedDrainKey), string(keys.SummaryKey), string(keys.LibrariesKey):
+	case string(keys.AppliedKey), string(keys.ReachedDirectKey), string(keys.ReachedDrainKey), string(keys.SummaryKey),
+		string(keys.LibrariesKey), string(keys.StandbyKey):
 	case string(keys.FormatKey):
 		if _, err := logrecord.DecodeFormat(value); err != nil {
 			c.r.problem("%v", err)

@@ -220,7 +220,7 @@ func IsCatalogKey(key []byte) bool {
 // IsStoreWideKey reports whether a stored key is replicated, but belongs to no slot.
 func IsStoreWideKey(key []byte) bool {
 	switch string(key) {
-	case string(keys.DatabasesKey), string(keys.LibrariesKey), string(keys.FormatKey):
+	case string(keys.DatabasesKey), string(keys.LibrariesKey), string(keys.FormatKey), string(keys.StandbyKey):
 		return true
 	}
 	return IsCatalogKey(key)

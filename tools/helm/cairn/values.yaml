@@ -114,6 +114,17 @@ proxy:
   podAnnotations: {}
   podLabels: {}
 
+# The Deployment RELEASE-standby, which makes this release the standby of another cluster; see
+# docs/guides/standby.md. It shares the nodes' image, password, tls, security contexts, nodeSelector and tolerations.
+standby:
+  of: "" # HOST:PORT of the other cluster. Keep it after a switchover
+  credentials: "" # the name of a Secret with variables for that cluster, such as CAIRN_SOURCE_PASSWORD
+  flags: [] # for "cairn standby run"
+  resources: {}
+  affinity: {}
+  podAnnotations: {}
+  podLabels: {}
+
 # The time allowed for log replay at startup before the startup probe fails.
 startSeconds: 3600
 

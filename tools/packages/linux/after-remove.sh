@@ -10,7 +10,8 @@ if [ "$1" = purge ]; then
 		exit 1
 	fi
 	# The units may have been enabled without systemd running.
-	rm -f /etc/systemd/system/*.wants/cairn.service /etc/systemd/system/*.wants/cairn-proxy.service
+	rm -f /etc/systemd/system/*.wants/cairn.service /etc/systemd/system/*.wants/cairn-proxy.service \
+		/etc/systemd/system/*.wants/cairn-standby.service
 	rm -rf /etc/cairn /var/log/cairn
 	if [ -d /var/lib/cairn ] && ! rmdir /var/lib/cairn 2>/dev/null; then
 		# The next system user reuses this UID and must not inherit the data.

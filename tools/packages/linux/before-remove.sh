@@ -6,6 +6,7 @@ remove | 0)
 	if [ -d /run/systemd/system ]; then
 		# The proxy stops first, so that its running requests can finish.
 		systemctl disable --now cairn-proxy.service
+		systemctl disable --now cairn-standby.service
 		systemctl disable --now cairn.service
 	fi
 	;;

@@ -73,6 +73,7 @@ var dangers = map[string]string{
 	"cairn.purge start":            "Starts rewriting the store and discarding the log, to erase deleted data.",
 	"cairn.purge rollbacks":        "Deletes rollback files, which may hold the only copy of a write.",
 	"cairn.purge forget":           "Stops counting a disconnected node as a member in purges.",
+	"cairn.standby set":            "Changes whether the cluster accepts writes. It is an internal step of cairn standby.",
 	"cairn.scrub start":            "Starts verifying all of this node's data, or restarts a running pass.",
 	"cairn.scrub stop":             "Stops this node's scrub.",
 	"cairn.scrub repair":           "Replaces this replica's data with a copy from its primary.",

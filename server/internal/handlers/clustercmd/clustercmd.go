@@ -1,4 +1,4 @@
-// Package clustercmd implements CLUSTER and CLUSTERSCAN.
+// Package clustercmd implements CLUSTER, CLUSTERSCAN and CAIRN.STANDBY.
 package clustercmd
 
 import (
@@ -9,5 +9,5 @@ import (
 
 // Commands returns the rows of the family. The caller must not modify them.
 func Commands() []*command.Command {
-	return slices.Concat(clusterCommands, clusterScanCommands, busCommands)
+	return slices.Concat(clusterCommands, clusterScanCommands, busCommands, standbyCommands)
 }

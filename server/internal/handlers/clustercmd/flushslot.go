@@ -37,6 +37,9 @@ func clusterFlushSlot(c *command.Ctx) {
 		if view := n.View(); view.Migrating(slot) != nil || view.Importing(slot) {
 			return reject("Slot %d is part of a migration", slot)
 		}
+		if n.StandbyRejection(c.StandbyWriter) != "" { // since the request was admitted
+			return reject("The cluster has become a standby")
+		}
 		return nil
 	})
 	if err == nil {

@@ -241,6 +241,7 @@ func infoCluster(n *node.Node, w *infoWriter) {
 	if n.Cluster != nil {
 		clustercmd.GroupInfo(n, w.field)
 		clustercmd.MigrationInfo(n, w.field)
+		clustercmd.StandbyInfo(n, w.field)
 	}
 }
 

@@ -94,6 +94,11 @@ app.kubernetes.io/name: cairn-reconciler
 app.kubernetes.io/instance: {{ .Release.Name }}
 {{- end }}
 
+{{- define "cairn.standbyLabels" -}}
+app.kubernetes.io/name: cairn-standby
+app.kubernetes.io/instance: {{ .Release.Name }}
+{{- end }}
+
 {{- /* The name differs from that of the nodes, whose selectors must not match a proxy. */ -}}
 {{- define "cairn.proxyLabels" -}}
 app.kubernetes.io/name: cairn-proxy
