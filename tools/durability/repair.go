@@ -158,7 +158,7 @@ func (r *round) resume(ctx context.Context, seed int) error {
 		err = r.operate(ctx, seed, *r.command)
 	}
 	if err != nil && !hasRole(err) {
-		return errors.Join(err, r.eraseFormerPrimary(err))
+		return errors.Join(err, r.eraseFormerPrimary(err), r.deleteRollbacks(err))
 	}
 	r.command = nil
 	return nil
@@ -170,6 +170,18 @@ func (r *round) eraseFormerPrimary(advice error) error {
 	for _, m := range r.restarted {
 		if strings.Contains(advice.Error(), r.addr(m)+" is a former primary") {
 			return r.erase(m)
+		}
+	}
+	return nil
+}
+
+// deleteRollbacks deletes the rollback files that keep a command from removing a node.
+func (r *round) deleteRollbacks(advice error) error {
+	for _, m := range r.reserved {
+		if strings.Contains(advice.Error(), r.addr(m)+" has rollback files") {
+			fs, dir := r.Testbed.DataDir(m)
+			r.noteErased(m, time.Time{})
+			return fs.RemoveAll(fs.PathJoin(dir, rollbackDir))
 		}
 	}
 	return nil
