@@ -39,8 +39,10 @@ type Options struct {
 	Interval time.Duration
 	// Stale, if set, returns keys that the consumer wants to receive again. Each gets an OpSet or an
 	// OpDelete, or is covered by a resync. Stale is called between events, and directly before each
-	// checkpoint, whose cursor remembers the keys.
-	Stale func() []Key
+	// checkpoint, whose cursor remembers the keys. It should hold back those beyond room if it can.
+	Stale func(room int) []Key
+	// Rescan resyncs all slots, after a cursor in From has shown that the source is the same.
+	Rescan bool
 	// Logf, if set, reports that the feed is waiting for a node.
 	Logf func(format string, args ...any)
 }
@@ -119,6 +121,8 @@ type Event struct {
 	Cursor     string
 	Consistent bool
 	Lag        time.Duration
+	// Waiting is the time for which some slots have been unavailable.
+	Waiting time.Duration
 	// Resyncing is set while a resync is in progress or has yet to begin.
 	Resyncing bool
 	// CompleteUntil is a time on this process's clock. The events so far cover all writes that were

@@ -110,6 +110,9 @@ func (f *follower) resume(cursor string) error {
 		for _, p := range stored.Pending {
 			sh.requestScan(p.Reason, p.DB, (*slotmap.Set)(&p.Slots))
 		}
+		if f.Rescan {
+			sh.requestScan(ReasonStart, wire.AllDatabases, &sh.slots)
+		}
 		for _, p := range stored.Partial {
 			k := &key{db: p.DB, name: string(p.Name), slot: keys.Slot(p.Name), typ: p.Type, expireAt: p.ExpireAt, bytes: p.Bytes, unknown: p.Type == ""}
 			sh.partial = remember(sh.partial, k)

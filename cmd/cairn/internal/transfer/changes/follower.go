@@ -256,7 +256,8 @@ func (f *follower) checkpoint() error {
 	f.takeStale()
 	e := &Event{Op: OpCheckpoint, Cursor: f.cursor(), Consistent: f.everyShard((*shard).consistent), CompleteUntil: f.completeUntil()}
 	if !f.waitingSince.IsZero() {
-		e.Lag = time.Since(f.waitingSince)
+		e.Waiting = time.Since(f.waitingSince)
+		e.Lag = e.Waiting
 	}
 	for _, sh := range f.shards {
 		e.Resyncing = e.Resyncing || len(sh.pending) > 0 || sh.lost != ""

@@ -136,6 +136,7 @@ func (f *follower) attach(l *link, hello *reply) error {
 		f.disconnect(sh.link)
 	}
 	l.shard, l.hello, sh.link, sh.exact, sh.scanned = sh, hello, l, false, true
+	sh.goalTime = time.Time{}
 	if sh.target == nil || *sh.target > hello.position.Offset { // a failover may have shortened the log
 		sh.target = &hello.position.Offset
 	}
@@ -239,9 +240,7 @@ func (f *follower) deliver(ctx context.Context, l *link, r *reply) (err error) {
 	if err := f.readDeferred(ctx, l); err != nil {
 		return err
 	}
-	if (r.exact || r.lagBytes == 0) && len(sh.pending) == 0 && len(sh.deferred) == 0 {
-		sh.completeUntil = l.sentAt
-	}
+	sh.advance(r, l.sentAt)
 	return nil
 }
 

@@ -39,6 +39,9 @@ type shard struct {
 	repliedAt      time.Time
 	// completeUntil is like Event.CompleteUntil, provided that no scan is pending.
 	completeUntil time.Time
+	// goal is the end of the log after an earlier request, which was sent at goalTime, or is unset.
+	goal     engine.Offset
+	goalTime time.Time
 	// target is the end of the log when the run began, and reachedAt is when the feed got there.
 	target    *engine.Offset
 	reachedAt time.Time
@@ -150,6 +153,22 @@ func (s *scanStep) hasPassed(p *pendingScan, k *key) bool {
 
 // consistent reports whether the consumer has each slot as it was at one instant.
 func (sh *shard) consistent() bool { return sh.exact && len(sh.pending) == 0 && len(sh.deferred) == 0 }
+
+// advance updates completeUntil after a batch. A feed with a backlog may never reach the end of the
+// log, but it does reach the end that an earlier reply has reported.
+func (sh *shard) advance(r *reply, sentAt time.Time) {
+	if len(sh.pending) > 0 || len(sh.deferred) > 0 {
+		return
+	}
+	if !sh.goalTime.IsZero() && r.position.Offset >= sh.goal {
+		sh.completeUntil, sh.goalTime = sh.goalTime, time.Time{}
+	}
+	if r.exact || r.lagBytes == 0 {
+		sh.completeUntil, sh.goalTime = sentAt, time.Time{}
+	} else if sh.goalTime.IsZero() {
+		sh.goal, sh.goalTime = r.position.Offset+engine.Offset(r.lagBytes), sentAt
+	}
+}
 
 // settleTime is how long Options.Once waits for an exact batch while writes continue.
 const settleTime = time.Second

@@ -19,7 +19,11 @@ func (f *follower) takeStale() {
 	if f.Stale == nil {
 		return
 	}
-	for _, stale := range f.Stale() {
+	room := maxDeferred
+	for _, sh := range f.shards {
+		room -= len(sh.deferred)
+	}
+	for _, stale := range f.Stale(room) {
 		name := f.Namespace.Key(stale.Name)
 		k := &key{db: stale.DB, name: name, slot: keys.Slot([]byte(name)), unknown: true}
 		for _, sh := range f.shards {

@@ -12,7 +12,9 @@ import (
 	"slices"
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/remote"
+	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/keytool"
 	"github.com/cairndb/cairn/engine/fsutil"
+	"github.com/cairndb/cairn/server/glob"
 )
 
 // cursorFile is the content of Migration.CursorFile, in JSON. It lets a load accept a target that has
@@ -27,6 +29,8 @@ type cursorFile struct {
 	// file for the opposite direction.
 	Prefixes string `json:"prefixes"`
 	Scope    string `json:"scope,omitempty"`
+	// Names has pairs of a key and the name that the opposite direction must give it.
+	Names [][2][]byte `json:"names,omitempty"`
 	// CutOver is set once a cutover has succeeded, after which applications may use the target.
 	CutOver bool `json:"cut_over,omitempty"`
 }
@@ -73,8 +77,9 @@ func (m *Migration) readCursorFile(ctx context.Context, t *target) (cursorFile, 
 		return found, fmt.Errorf("%s belongs to another target than %s", m.CursorFile, m.Target)
 	case found.Prefixes != want.Prefixes:
 		return found, fmt.Errorf("%s is for a copy of the keys %s, but these flags copy %s", m.CursorFile, found.Prefixes, want.Prefixes)
-	case found.Scope != "" && found.Scope != want.Scope:
-		return found, fmt.Errorf("%s was saved with other values of --match or --rename", m.CursorFile)
+	case found.Scope != "" && found.Scope != want.Scope,
+		slices.ContainsFunc(found.Names, func(n [2][]byte) bool { return m.Scope.Key(string(n[0])) != string(n[1]) }):
+		return found, fmt.Errorf("%s needs other values of --match or --rename", m.CursorFile)
 	}
 	return found, nil
 }
@@ -87,8 +92,7 @@ func (f *cursorFile) write(path string) error {
 	return nil
 }
 
-// checkCursorFiles fails now if a cursor could not be saved later. With Replace, it removes the
-// cursor that the deletion of the target's keys makes wrong.
+// checkCursorFiles fails now if a cursor could not be saved later.
 func (m *Migration) checkCursorFiles(ctx context.Context) error {
 	for _, path := range []string{m.CursorFile, m.ReverseCursorFile} {
 		if path == "" {
@@ -110,33 +114,40 @@ func (m *Migration) checkCursorFiles(ctx context.Context) error {
 			return fmt.Errorf("--reverse-cursor-file: %w", err)
 		}
 	}
-	if m.CursorFile != "" && m.Replace {
-		return ignoreErr(os.Remove(m.CursorFile), fs.ErrNotExist)
-	}
 	return nil
 }
 
 // cursorSaver returns a function for Mirror.Save.
 func (s *Session) cursorSaver(ctx context.Context) func(context.Context, MirrorProgress) error {
 	s.cursor = s.newCursorFile(ctx, &s.initial)
-	s.cursor.CutOver = s.resumed.CutOver
 	return func(_ context.Context, p MirrorProgress) error {
-		if p.State == s.cursor.State {
+		inUse := s.inUse.Load()
+		if p.State == s.cursor.State && inUse == s.cursor.CutOver {
 			return nil
 		}
-		s.cursor.State = p.State
+		s.cursor.State, s.cursor.CutOver = p.State, inUse
 		return s.cursor.write(s.CursorFile)
 	}
 }
 
 // reverseCursor returns the file with which the source can follow the target from now on.
 func (m *Migration) reverseCursor(ctx context.Context) (f cursorFile, err error) {
+	for _, pattern := range m.Scope.Match {
+		if pattern != keytool.Escape(glob.LiteralPrefix(pattern))+"*" { // the way back would own the source's other keys
+			return f, fmt.Errorf("each --match must be a prefix followed by *, but one is %s", quoted(pattern))
+		}
+	}
 	back := &Mirror{Source: m.Target, Target: m.Source, Scope: remote.Scope{Match: patternsOf(m.Scope.Target())}}
 	t, err := inspectTarget(ctx, m.Source)
 	if err != nil {
 		return f, err
 	}
 	f = cursorFile{Format: cursorFileFormat, Target: t.identities(ctx), Prefixes: describePrefixes(m.Scope.Target(), m.Scope.Source())}
+	for _, r := range m.Scope.Renames {
+		if name := m.Scope.SourceNamespace.Key(r.From); m.Scope.Selects(name) {
+			f.Names = append(f.Names, [2][]byte{[]byte(m.Scope.Key(name)), []byte(name)})
+		}
+	}
 	f.State, err = back.StateNow(ctx)
 	return f, err
 }

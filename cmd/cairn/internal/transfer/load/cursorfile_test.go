@@ -1,10 +1,13 @@
 package load
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/remote"
 	"github.com/cairndb/cairn/tools/testnode"
@@ -50,6 +53,8 @@ func TestWayBack(t *testing.T) {
 	// The application has moved, so the file must not let the load undo its writes.
 	run(t, old, "SET cold newer")
 	wantError(t, back(old, tenant).live(t).Cutover(), "does not match")
+	run(t, cairn, "SWAPDB 0 1", "SWAPDB 0 1") // causes a resync
+	wantError(t, back(old, tenant).live(t).Cutover(), "applications may have used the target")
 	expect(t, old, "GET cold", `$"newer"`)
 
 	if err := os.WriteFile(path, []byte("not a cursor"), 0o600); err != nil {
@@ -67,4 +72,29 @@ func TestReverseCursorNeedsCairn(t *testing.T) {
 	_, err := m.Follow(t.Context())
 	wantError(t, err, "--reverse-cursor-file")
 	expect(t, target, "EXISTS kept", ":1")
+	m.Scope.Match = []string{"*:cart"}
+	_, err = m.Follow(t.Context())
+	wantError(t, err, "must be a prefix")
+}
+
+// TestCutoverSeesDeletionsAmongExpiries has another application whose keys expire all the time.
+func TestCutoverSeesDeletionsAmongExpiries(t *testing.T) {
+	testnode.Parallel(t)
+	source, target := testnode.StartCairn(t, "--appendfsync", "no"), startRedis(t)
+	const keys = 3000
+	pipeline(t, source, keys, func(i int) string { return fmt.Sprintf("SET {app}%d v", i) })
+	g := newGate(t, source)
+	m := migration(t, g.Addr().String(), target)
+	m.Scope.SourceNamespace = "{app}"
+	s := m.live(t)
+	// Each connection of the cutover follows a deletion, however slow the machine is.
+	var deleted atomic.Int32
+	g.onAccept.Store(new(func() {
+		// The test may have ended, so failures are ignored.
+		_, _ = source.Do("DEL", fmt.Sprint("{app}", deleted.Add(1)))
+		_, _ = source.Do("EVAL", "for i=1,50 do redis.call('SET','other'..i,'v','PX',1) end", "0")
+		time.Sleep(2 * time.Millisecond)
+		_, _ = source.Do("EVAL", "for i=1,50 do redis.call('GET','other'..i) end", "0")
+	}))
+	wantError(t, cutoverWithoutGrace(s), "still receiving writes")
 }

@@ -4,11 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"math"
+	"os"
 	"strconv"
+	"sync/atomic"
 	"time"
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/changes"
+	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/export/record"
 	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/indexdef"
 	"github.com/cairndb/cairn/engine/rdb"
 	"github.com/cairndb/cairn/server/wire"
@@ -17,22 +21,26 @@ import (
 // feed is the copier for a Cairn source.
 type feed struct {
 	*Session
-	mirror *Mirror
+	mirror   *Mirror
+	draining atomic.Bool // the cutover has begun
 }
 
 func (m *Migration) mirror() *Mirror {
-	return &Mirror{Source: m.Source, Target: m.Target, Scope: m.Scope, Log: m.Log, peers: m.peers}
+	return &Mirror{Source: m.Source, Target: m.Target, Scope: m.Scope, Log: m.Log, peers: m.peers, unverified: !m.verifies()}
 }
 
 func (s *Session) startFeed() error {
 	m := s.Migration.mirror()
 	f := &feed{Session: s, mirror: m}
 	s.copier = f
-	m.From, m.inUse, m.imports, m.observe = s.resumed.State, s.resumed.CutOver, s.imports, f.observe
+	m.From, m.inUse, m.imports, m.observe = s.resumed.State, s.inUse.Load, s.imports, f.observe
 	if s.CursorFile != "" {
 		m.Save = s.cursorSaver(s.ctx)
 	}
 	if s.Replace {
+		if err := os.Remove(s.CursorFile); s.CursorFile != "" && !errors.Is(err, fs.ErrNotExist) && err != nil {
+			return err
+		}
 		l, err := s.openTarget(s.ctx)
 		if err != nil {
 			return err
@@ -41,10 +49,8 @@ func (s *Session) startFeed() error {
 			return err
 		}
 	}
-	if !m.inUse {
-		if err := f.copyDefinitions(s.ctx); err != nil {
-			return err
-		}
+	if err := f.copyDefinitions(s.ctx); err != nil {
+		return err
 	}
 	s.spawn(func() error {
 		err := m.Run(s.ctx)
@@ -56,9 +62,10 @@ func (s *Session) startFeed() error {
 	return nil
 }
 
-// copyDefinitions copies the search indexes and the function libraries, which the feed omits.
+// copyDefinitions copies the search indexes and the function libraries, which the feed omits. After
+// a cutover, those of the target may be newer.
 func (f *feed) copyDefinitions(ctx context.Context) error {
-	if f.Scope.IsPartial() {
+	if f.Scope.IsPartial() || f.resumed.CutOver {
 		return nil
 	}
 	addrs, err := f.primaries(ctx)
@@ -100,7 +107,7 @@ func (f *feed) observe(e *changes.Event) {
 	if f.verifier != nil {
 		f.verifier.sourceWrote(recordOf(e).Key)
 	}
-	if mayBeExpiry(e) {
+	if mayBeExpiry(e) && !f.deletesLiveKey(e) {
 		f.noteDeletion(true)
 	} else {
 		f.noteWrite()
@@ -110,15 +117,26 @@ func (f *feed) observe(e *changes.Event) {
 // mayBeExpiry reports whether the expiry or eviction of a key or an element can explain an event.
 func mayBeExpiry(e *changes.Event) bool {
 	if u := e.Update; u != nil {
-		return len(u.Removed) > 0 && len(u.Elements) == 0 && u.Stream == nil
+		return len(u.Removed) > 0 && len(u.Elements) == 0 && (u.Type == record.TypeHash || u.Type == record.TypeSet)
 	}
 	return e.Op == changes.OpDelete || e.Payload != "" && rdb.EarliestExpiry(e.Payload) != 0
+}
+
+// deletesLiveKey reports whether an event of the cutover deletes a key that has not expired. The
+// source's counters cannot show that if they include the keys of other applications.
+func (f *feed) deletesLiveKey(e *changes.Event) bool {
+	if e.Op != changes.OpDelete || !f.draining.Load() || !f.Scope.IsPartial() {
+		return false
+	}
+	key := f.Scope.Key(e.Record.Key)
+	ttl, err := f.mirror.loader.Load().call(e.Record.DB, slotOf(key), "PTTL", key)
+	return err != nil || ttl.Int() == -1 || ttl.Int() > relativeExpiryTolerance.Milliseconds()
 }
 
 func (f *feed) progress() progress {
 	m := f.mirror
 	applied, _ := m.progress()
-	p := progress{commands: m.commands.Load(), lag: applied.lag, incomplete: applied.CompleteUntil.IsZero()}
+	p := progress{commands: m.commands.Load(), lag: applied.lag, offline: applied.waiting > quietPeriod, incomplete: applied.CompleteUntil.IsZero()}
 	if l := m.loader.Load(); l != nil {
 		p.commands += l.loaded.Load()
 	}
@@ -148,7 +166,7 @@ func (f *feed) awaitApplied(ctx context.Context) error { return f.await(ctx, tim
 
 // drain also waits for the end of a resync, after which all keys are compared again.
 func (f *feed) drain(ctx context.Context) error {
-	for {
+	for f.draining.Store(true); ; {
 		if err := f.await(ctx, time.Now()); err != nil || !f.progress().copying {
 			return err
 		}
@@ -162,10 +180,11 @@ func (f *feed) await(ctx context.Context, t time.Time) error {
 		limited, cancel := context.WithTimeout(ctx, f.timeout)
 		err := f.mirror.Await(limited, t)
 		timedOut := limited.Err() != nil && ctx.Err() == nil
+		applied, _ := f.mirror.progress()
 		switch cancel(); {
 		case err == nil || !timedOut:
 			return err
-		case f.mirror.activity.Load() == before:
+		case f.mirror.activity.Load() == before || applied.waiting >= f.timeout:
 			return fmt.Errorf("the target may lack the last writes of %s: the copy has not advanced for %v", f.Source, f.timeout)
 		}
 	}

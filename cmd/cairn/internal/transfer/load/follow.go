@@ -20,6 +20,9 @@ type Session struct {
 	timeout  time.Duration // see cutoverTimeout
 	verifier *liveVerifier // nil if the user does without the comparison
 
+	// inUse is set if the session resumes after a cutover, until the comparison has shown that no
+	// application has written to the target since.
+	inUse  atomic.Bool
 	cursor cursorFile // as it was last saved
 
 	// ctx and cancel belong to the Live, so the failure of one session ends all.
@@ -90,7 +93,7 @@ func (m *Migration) prepareSession(ctx context.Context, t target) (*Session, err
 }
 
 func (s *Session) start() (err error) {
-	if s.verifies() {
+	if s.inUse.Store(s.resumed.CutOver); s.verifies() {
 		s.verifier = newLiveVerifier(s)
 	}
 	if s.method == byFeed {

@@ -45,7 +45,7 @@ type liveVerifier struct {
 
 func newLiveVerifier(s *Session) *liveVerifier {
 	v := &liveVerifier{Migration: s.Migration, plan: &s.plan, session: s}
-	v.locate = v.locateSides
+	v.locate, v.inUse = v.locateSides, s.inUse.Load
 	v.catchUp = func(ctx context.Context) error { return s.copier.awaitApplied(ctx) }
 	v.recopy = func(ctx context.Context, stale []staleKey) error { return s.copier.recopy(ctx, stale) }
 	v.watch.keys = s.Scope.Target()
@@ -78,7 +78,10 @@ func (v *liveVerifier) keepUp(ctx context.Context) error {
 			continue
 		}
 		v.mu.Lock()
-		_, err := v.advance(ctx, livePass)
+		out, err := v.advance(ctx, livePass)
+		if err == nil && out.unsourced == 0 {
+			v.session.inUse.Store(false)
+		}
 		v.mu.Unlock()
 		switch pause = passInterval; {
 		case err == nil, ctx.Err() != nil, errors.Is(err, errIncomplete), errors.Is(err, errOffline):

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/cairndb/cairn/cmd/cairn/compare"
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/loss"
 	"github.com/cairndb/cairn/server/wire"
 )
 
@@ -68,11 +69,7 @@ func (l *Live) Failed() <-chan struct{} { return l.ctx.Done() }
 func (l *Live) Cutover() error {
 	err := context.Cause(l.ctx)
 	if err == nil {
-		group, ctx := errgroup.WithContext(l.ctx)
-		for _, s := range l.sessions {
-			group.Go(func() error { return s.conclude(ctx) })
-		}
-		err = group.Wait()
+		err = l.conclude()
 	}
 	for _, s := range l.sessions {
 		if errors.Is(err, errIncomplete) {
@@ -84,6 +81,37 @@ func (l *Live) Cutover() error {
 		return err
 	}
 	return l.sessions[0].saveCutover(caller)
+}
+
+// conclude repeats the sessions' cutovers if a source was written to while another was concluding.
+func (l *Live) conclude() error {
+	for {
+		concluded := make([]*time.Time, len(l.sessions))
+		group, ctx := errgroup.WithContext(l.ctx)
+		for i, s := range l.sessions {
+			group.Go(func() error {
+				err := s.conclude(ctx)
+				concluded[i] = s.lastWrite.Load()
+				return err
+			})
+		}
+		if err := group.Wait(); err != nil || len(l.sessions) == 1 {
+			return err
+		}
+		written := false
+		for i, s := range l.sessions {
+			err := s.drain(l.ctx)
+			if err == nil && s.lastWrite.Load() != concluded[i] {
+				written, err = !s.Loss.Accepts(loss.Partial), s.tolerateWrites()
+			}
+			if err != nil {
+				return err
+			}
+		}
+		if !written {
+			return nil
+		}
+	}
 }
 
 // close stops the sessions and takes the target out of import mode.

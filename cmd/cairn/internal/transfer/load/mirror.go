@@ -35,8 +35,11 @@ type Mirror struct {
 	Log  func(format string, args ...any)
 
 	peers []compare.Server // see Migration
-	// inUse is set if applications may have written to the target, which a new copy would undo.
-	inUse bool
+	// inUse, if set, reports whether applications may have written to the target. A resync would undo
+	// their writes.
+	inUse func() bool
+	// unverified is set if nothing else would notice that a Cairn target has been replaced.
+	unverified bool
 	// observe, if set, is called with each event of a selected key or a resync, before it is applied.
 	observe func(*changes.Event)
 	imports *importSwitch // set by an owner that resets it
@@ -69,7 +72,7 @@ type MirrorProgress struct {
 	// Consistent is set if no transaction is partly applied.
 	Consistent bool
 
-	lag time.Duration
+	lag, waiting time.Duration // see changes.Event
 }
 
 // mirrorState is the content of MirrorProgress.State. It is stored in files and on standby clusters,
@@ -117,7 +120,7 @@ func (m *Mirror) StateNow(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	s := mirrorState{Processes: t.processes(ctx)}
+	s := mirrorState{Processes: m.processes(ctx, &t)}
 	found := errors.New("the feed has a cursor")
 	err = changes.Follow(ctx, m.Source, changes.Options{Selection: m.selection(), From: changes.FromNow}, func(e *changes.Event) error {
 		s.Cursor = e.Cursor // a checkpoint precedes all keys
@@ -129,9 +132,9 @@ func (m *Mirror) StateNow(ctx context.Context) (string, error) {
 	return s.String(), nil
 }
 
-// processes returns mirrorState.Processes. Cairn confirms that writes are durable, so it has none.
-func (t *target) processes(ctx context.Context) string {
-	if t.rdbVersion == 0 {
+// processes returns mirrorState.Processes. Cairn confirms that writes are durable, so it needs none.
+func (m *Mirror) processes(ctx context.Context, t *target) string {
+	if t.rdbVersion == 0 && !m.unverified {
 		return ""
 	}
 	return fmt.Sprint(t.runIDs(ctx))
@@ -197,8 +200,7 @@ func (m *Mirror) Run(ctx context.Context) (err error) {
 // endsMirror reports whether another run would fail in the same way.
 func endsMirror(err error) bool {
 	outcome := remote.Classify(err)
-	return outcome == remote.Final || outcome == remote.ReadOnly || isFatal(err) ||
-		errors.Is(err, changes.ErrInvalidCursor) || errors.Is(err, changes.ErrTooOld)
+	return outcome == remote.Final || outcome == remote.ReadOnly || isFatal(err) || errors.Is(err, changes.ErrInvalidCursor)
 }
 
 // openTarget returns a loader in import mode, and updates known to the nodes that it has found.
@@ -250,13 +252,10 @@ func (m *Mirror) follow(l *Loader) error {
 	if err != nil {
 		return l.Close(err)
 	}
-	if processes := l.processes(l.ctx); state.Processes != processes {
-		if state.Cursor != changes.FromStart && m.inUse {
-			return l.Close(remote.Permanent(errTargetInUse))
-		} else if state.Cursor != changes.FromStart {
-			m.Log("the target has restarted or failed over, and may have lost writes; copying all keys again")
-		}
-		state = mirrorState{Cursor: changes.FromStart, Processes: processes}
+	processes := m.processes(l.ctx, &l.target)
+	rescan := state.Processes != processes && state.Cursor != changes.FromStart
+	if state.Processes = processes; rescan {
+		m.Log("the target has restarted or failed over, and may have lost writes; copying all keys again")
 	}
 	source := m.Source
 	if source.Addr, _, err = m.locateSource(l.ctx); err != nil {
@@ -265,7 +264,7 @@ func (m *Mirror) follow(l *Loader) error {
 	r := newMirrorRun(m, l, state)
 	r.wg.Go(func() { l.cancel(r.keepSaving()) })
 	o := changes.Options{
-		Selection: m.selection(), From: state.Cursor, Resync: !m.inUse, Payloads: true,
+		Selection: m.selection(), From: state.Cursor, Resync: true, Rescan: rescan, Payloads: true,
 		Interval: checkpointInterval, Stale: r.takeStale, Logf: m.Log,
 	}
 	l.cancel(changes.Follow(l.ctx, source, o, r.apply))
@@ -273,13 +272,10 @@ func (m *Mirror) follow(l *Loader) error {
 	if r.a.value != nil {
 		l.discard(r.a.value)
 	}
-	if err = l.Close(nil); errors.Is(err, changes.ErrTooOld) {
-		return remote.Permanent(errTargetInUse)
-	}
-	return err
+	return l.Close(nil)
 }
 
-var errTargetInUse = errors.New("all keys would have to be copied again, but applications may have used the target since the cutover: " +
+var errTargetInUse = errors.New("keys would have to be copied again, but applications may have used the target since the cutover: " +
 	"use --replace to discard its data")
 
 func (m *Mirror) progress() (applied, saved MirrorProgress) {

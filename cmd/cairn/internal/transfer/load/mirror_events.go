@@ -19,6 +19,9 @@ type eventWriter struct {
 	queue *staleQueue
 	// lists has the indexes of the elements that the target has, for the lists that can get updates.
 	lists map[staleKey]indexRange
+	// replaying is set while the events may repeat those of an earlier run. If that run has recreated
+	// a missing key with an update, only the key's length shows it.
+	replaying bool
 	// expiringMembers is set if the members of the target's sets can expire.
 	expiringMembers bool
 
@@ -31,7 +34,7 @@ type eventWriter struct {
 func newEventWriter(l *Loader, stale *staleQueue) eventWriter {
 	a := &applier{l: l, live: true}
 	return eventWriter{
-		a: a, queue: stale, lists: map[staleKey]indexRange{},
+		a: a, queue: stale, replaying: true, lists: map[staleKey]indexRange{},
 		expiringMembers: l.allPrimaries(func(conn *wire.Conn) (bool, error) { return supports(conn, "SPERSIST") }),
 	}
 }
@@ -142,10 +145,15 @@ func (w *eventWriter) update(e *changes.Event) error {
 		w.queue.add(since, id.db, id.name)
 		return nil
 	}
-	for _, args := range b.withExpiry() {
+	commands, exact := b.withExpiry(), e.Exact
+	if w.replaying {
+		commands = append(commands, []string{lengthCommands[u.Type], key})
+	}
+	typ, length := u.Type, u.Length
+	for _, args := range commands {
 		err := a.l.submit(sentCommand{args: args, db: u.DB, slot: slotOf(key), replied: func(v wire.Value, _ string) {
 			switch {
-			case lacksValue(args[0], u.Type, v):
+			case lacksValue(args[0], typ, v), args[0] == lengthCommands[typ] && (exact && v.Int() != length || v.Int() < length/2):
 				w.queue.add(since, id.db, id.name)
 			case v.IsError() && !isRepetition(v.Text):
 				a.l.fail(args, v.Text)
@@ -157,6 +165,10 @@ func (w *eventWriter) update(e *changes.Event) error {
 		}
 	}
 	return nil
+}
+
+var lengthCommands = map[string]string{
+	record.TypeString: "STRLEN", record.TypeList: "LLEN", record.TypeHash: "HLEN", record.TypeSet: "SCARD", record.TypeZSet: "ZCARD", record.TypeStream: "XLEN",
 }
 
 // lacksValue reports whether a reply shows that the target's key is not what an update expects.

@@ -31,6 +31,7 @@ type mirrorRun struct {
 	wg sync.WaitGroup
 	eventWriter
 
+	began     time.Time
 	processes string // see mirrorState
 	// unswept has the slots that need a sweep, and sweeping those of the sweep in progress.
 	unswept, sweeping slotmap.Set
@@ -44,7 +45,7 @@ type mirrorRun struct {
 }
 
 func newMirrorRun(m *Mirror, l *Loader, s mirrorState) *mirrorRun {
-	r := &mirrorRun{Mirror: m, l: l, processes: s.Processes, diverged: s.Diverged, advanced: make(chan struct{}, 1)}
+	r := &mirrorRun{Mirror: m, l: l, began: time.Now(), processes: s.Processes, diverged: s.Diverged, advanced: make(chan struct{}, 1)}
 	r.eventWriter = newEventWriter(l, &r.stale)
 	for _, slots := range s.Unswept {
 		r.unswept.AddRange(slotmap.Range{First: slots[0], Last: slots[1]})
@@ -57,8 +58,8 @@ func newMirrorRun(m *Mirror, l *Loader, s mirrorState) *mirrorRun {
 }
 
 // takeStale implements changes.Options.Stale.
-func (r *mirrorRun) takeStale() (keys []changes.Key) {
-	keys, r.polled = r.stale.take()
+func (r *mirrorRun) takeStale(room int) (keys []changes.Key) {
+	keys, r.polled = r.stale.take(room)
 	return keys
 }
 
@@ -70,6 +71,9 @@ func (r *mirrorRun) apply(e *changes.Event) error {
 	case changes.OpResynced:
 		return nil
 	case changes.OpResync:
+		if r.inUse != nil && r.inUse() {
+			return remote.Permanent(errTargetInUse)
+		}
 		r.unswept.AddRange(e.Slots)
 		r.diverged = r.diverged || e.Reason == changes.ReasonDiverged
 		r.mu.Lock()
@@ -77,7 +81,8 @@ func (r *mirrorRun) apply(e *changes.Event) error {
 		r.applied.Copying = true
 		r.mu.Unlock()
 	default:
-		if !r.Scope.Selects(recordOf(e).Key) {
+		// A key with an ambiguous name has not been copied, and its deletion is the remedy.
+		if name := recordOf(e).Key; !r.Scope.Selects(name) || e.Op == changes.OpDelete && r.Scope.Check(name) != nil {
 			return nil
 		}
 	}
@@ -101,7 +106,8 @@ func (r *mirrorRun) checkpoint(e *changes.Event) error {
 	for _, slots := range slotmap.Union(&r.unswept, &r.sweeping).Ranges() {
 		s.Unswept = append(s.Unswept, [2]uint16{slots.First, slots.Last})
 	}
-	p := MirrorProgress{Cursor: e.Cursor, lag: e.Lag}
+	p := MirrorProgress{Cursor: e.Cursor, lag: e.Lag, waiting: e.Waiting}
+	r.replaying = r.replaying && !e.CompleteUntil.After(r.began)
 	if e.Resyncing || len(s.Unswept) > 0 {
 		r.resynced = time.Now()
 	} else {

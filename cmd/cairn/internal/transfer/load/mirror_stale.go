@@ -20,7 +20,10 @@ type staleQueue struct {
 	polls int64
 	// invalid is the last poll whose checkpoint may lack a key that it needs.
 	invalid int64
-	swept   bool // a sweep has added its last key
+
+	// absent has the keys that a sweep has found, which can wait. swept is set after its last one.
+	absent []changes.Key
+	swept  bool
 }
 
 // stalePoll describes a call of take.
@@ -49,15 +52,16 @@ func (q *staleQueue) now() int64 {
 	return q.polls
 }
 
-func (q *staleQueue) take() (keys []changes.Key, poll stalePoll) {
+func (q *staleQueue) take(room int) (keys []changes.Key, poll stalePoll) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for k := range q.keys {
 		keys = append(keys, k)
 	}
-	q.keys = nil
+	n := min(max(room, 0), len(q.absent))
+	keys, q.keys, q.absent = append(keys, q.absent[:n]...), nil, q.absent[n:]
 	q.polls++
-	return keys, stalePoll{q.polls, q.swept}
+	return keys, stalePoll{q.polls, q.swept && len(q.absent) == 0}
 }
 
 // invalidates reports whether the checkpoint after a poll must not be saved.
@@ -73,18 +77,22 @@ func (q *staleQueue) setSwept(swept bool) {
 	q.swept = swept
 }
 
-// maxStale is the number of keys at which awaitRoom waits.
-const maxStale = 1000
+// maxAbsent is the number of keys at which addAbsent waits.
+const maxAbsent = 1000
 
-func (q *staleQueue) awaitRoom(ctx context.Context) error {
+// addAbsent adds the keys of a sweep. They affect no checkpoint, because the mirror's state has the
+// sweep's slots until the feed has taken them all.
+func (q *staleQueue) addAbsent(ctx context.Context, db int, names []string) error {
 	for {
 		q.mu.Lock()
-		full := len(q.keys) >= maxStale
+		for ; len(names) > 0 && len(q.absent) < maxAbsent; names = names[1:] {
+			q.absent = append(q.absent, changes.Key{DB: db, Name: names[0]})
+		}
 		q.mu.Unlock()
-		if !full {
+		if len(names) == 0 {
 			return nil
 		}
-		if wake.Sleep(ctx, time.Millisecond) != nil {
+		if wake.Sleep(ctx, 5*time.Millisecond) != nil {
 			return context.Cause(ctx)
 		}
 	}

@@ -3,7 +3,6 @@ package load
 import (
 	"context"
 	"errors"
-	"math"
 	"time"
 
 	"github.com/cairndb/cairn/cluster/slotmap"
@@ -95,12 +94,7 @@ func (r *mirrorRun) sweepOnce(ctx context.Context, slots *wire.Shard, diverged b
 	if err != nil {
 		return err
 	}
-	err = eachAbsent(func(db int, absent []string, _ int) error {
-		for _, name := range absent {
-			r.stale.add(math.MaxInt64, db, name) // the state has the slots until the sweep ends
-		}
-		return r.stale.awaitRoom(ctx)
-	})
+	err = eachAbsent(func(db int, absent []string, _ int) error { return r.stale.addAbsent(ctx, db, absent) })
 	if err != nil {
 		return err
 	}

@@ -182,11 +182,42 @@ func TestMirrorRepairsMissingValues(t *testing.T) {
 	m.expectEqual()
 }
 
+// TestMirrorRepairsPartOfValue resumes after a run that had recreated a key with an update.
+func TestMirrorRepairsPartOfValue(t *testing.T) {
+	testnode.Parallel(t)
+	source, target := testnode.StartCairn(t), testnode.StartCairn(t)
+	fillLarge(t, source, 1000)
+	m := startMirror(t, source, target)
+	m.expectEqual()
+	_ = m.stop()
+	run(t, source, "HSET hash a 1")
+	run(t, target, "DEL hash", "HSET hash a 1")
+	m.start()
+	m.expectEqual()
+}
+
+func TestMirrorChecksSourceAfterRestartOfTarget(t *testing.T) {
+	testnode.Parallel(t)
+	source, target := testnode.StartCairn(t), startRedis(t)
+	run(t, source, "SET kept 1")
+	m := startMirror(t, source, target)
+	m.expectEqual()
+	_ = m.stop()
+	run(t, target, "SAVE")
+	if err := target.Restart(true); err != nil {
+		t.Fatal(err)
+	}
+	m.source = testnode.StartCairn(t)
+	m.start()
+	wantError(t, m.await(), "another cluster or server")
+	expect(t, target, "EXISTS kept", ":1")
+}
+
 func TestMirrorDeletesKeysAfterResync(t *testing.T) {
 	testnode.Parallel(t)
 	source, target := testnode.StartCairn(t), startRedis(t)
 	run(t, target, "SET stranger 1")
-	pipeline(t, source, 3*maxStale, func(i int) string { return fmt.Sprintf("SET %d v", i) })
+	pipeline(t, source, 3*maxAbsent, func(i int) string { return fmt.Sprintf("SET %d v", i) })
 	run(t, source, "SELECT 1", "SET kept 1")
 	m := startMirror(t, source, target)
 	m.expectEqual()
@@ -222,12 +253,25 @@ func TestStaleKeyInvalidatesEarlierCheckpoints(t *testing.T) {
 	var q staleQueue
 	q.add(q.now(), 0, "known before the checkpoint")
 	sent := q.now()
-	keys, first := q.take()
+	keys, first := q.take(0)
 	if len(keys) != 1 || q.invalidates(first) {
 		t.Errorf("the checkpoint has %v, and is invalid: %t", keys, q.invalidates(first))
 	}
 	q.add(sent, 0, "known only from a reply")
-	if _, second := q.take(); !q.invalidates(first) || q.invalidates(second) {
+	if _, second := q.take(0); !q.invalidates(first) || q.invalidates(second) {
 		t.Errorf("the checkpoints are invalid: %t and %t; want only the first", q.invalidates(first), q.invalidates(second))
+	}
+}
+
+func TestSweepWaitsForRoom(t *testing.T) {
+	var q staleQueue
+	if err := q.addAbsent(t.Context(), 0, []string{"a", "b", "c"}); err != nil {
+		t.Fatal(err)
+	}
+	q.setSwept(true)
+	for _, want := range []int{2, 1} {
+		if keys, poll := q.take(2); len(keys) != want || poll.swept != (want == 1) {
+			t.Errorf("got %v and %+v, want %d keys", keys, poll, want)
+		}
 	}
 }

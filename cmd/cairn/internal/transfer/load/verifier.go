@@ -63,6 +63,8 @@ type verifier struct {
 	catchUp func(context.Context) error
 	// recopy gives keys the values that they have on the source.
 	recopy func(context.Context, []staleKey) error
+	// inUse, if set, is as in Session.
+	inUse func() bool
 
 	pending keyQueue
 	// grouped has the streams with consumer groups, which Redis changes without replicating that.
@@ -74,6 +76,7 @@ type verifier struct {
 type outcome struct {
 	differing int // keys
 	stable    int // those of them that the source has not written since the pass began
+	unsourced int // those of them that the source has not written at all
 	samples   []compare.Difference
 }
 
@@ -173,7 +176,9 @@ func (v *verifier) check(ctx context.Context, set keySet, kind passKind, groupsO
 	var first compare.Difference
 	options.OnDifference = func(d compare.Difference) {
 		state, stable := set[d.Key], !v.pending.isFresh(d.Key)
-		out.add(d, stable)
+		if out.add(d, stable); !state.Sourced {
+			out.unsourced++
+		}
 		state.Mismatches++
 		v.pending.add(d.Key, state)
 		switch {
@@ -196,7 +201,7 @@ func (v *verifier) check(ctx context.Context, set keySet, kind passKind, groupsO
 // mayBeForeign reports whether another client may have written a key that the source has not written
 // during the migration, so that a repair could destroy data.
 func (v *verifier) mayBeForeign(d compare.Difference) bool {
-	return (d.Kind == compare.Extra || v.plan.resumed.CutOver) && !keys.IsStaging(d.Key)
+	return (d.Kind == compare.Extra || v.inUse != nil && v.inUse()) && !keys.IsStaging(d.Key)
 }
 
 func (o *outcome) add(d compare.Difference, stable bool) {
