@@ -52,15 +52,24 @@ func (c *Check) Begin(ctx context.Context, _ bool) (stop func() error) {
 		}
 		return nil
 	}
+	i := 0
+	return repeat(ctx, func(ctx context.Context) {
+		i++
+		addr := c.Members[i%len(c.Members)]
+		if err := c.Follow(ctx, addr, c.consumer.From(), false, &c.consumer); ctx.Err() == nil {
+			c.Logf("the feed from %s has ended: %v", addr, err)
+		}
+	})
+}
+
+// repeat calls run in the background, again and again, until stop is called.
+func repeat(ctx context.Context, run func(context.Context)) (stop func() error) {
 	ctx, cancel := context.WithCancel(ctx)
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		for i := 0; wake.Sleep(ctx, 200*time.Millisecond) == nil; i++ {
-			addr := c.Members[i%len(c.Members)]
-			if err := c.Follow(ctx, addr, c.consumer.From(), false, &c.consumer); ctx.Err() == nil {
-				c.Logf("the feed from %s has ended: %v", addr, err)
-			}
+		for wake.Sleep(ctx, 200*time.Millisecond) == nil {
+			run(ctx)
 		}
 	}()
 	return func() error {

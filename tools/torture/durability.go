@@ -1,11 +1,13 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"time"
 
@@ -33,9 +35,16 @@ func (c *campaign) checkDurability(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+	site, err := newFleet(ctx, fleetOptions{
+		binary: c.fleet.binary, dir: filepath.Join(c.fleet.dir, "standby"), shards: 2, defaults: true, timeout: time.Minute, logf: c.logf,
+	})
+	if err != nil {
+		return err
+	}
+	defer func() { site.close(err != nil) }()
 	run, err := durability.Start(durability.Options{
 		Testbed: bed, Cluster: c.cluster.Cluster, Seed: c.seed, Logf: c.logf, Faults: c.faultNames,
-		Checks: []durability.Check{&durability.Scrubber{Cluster: c.cluster.Cluster}, ledger, c.feedCheck()},
+		Checks: []durability.Check{&durability.Scrubber{Cluster: c.cluster.Cluster}, ledger, c.feedCheck(), c.standbyCheck(site.addrs()[0])},
 	})
 	if err != nil {
 		return err
@@ -52,24 +61,37 @@ func (c *campaign) checkDurability(ctx context.Context) (err error) {
 	return nil
 }
 
+// runCairn runs a command, which the end of ctx kills.
+func (c *campaign) runCairn(ctx context.Context, out io.Writer, args ...string) error {
+	var stderr strings.Builder
+	cmd := exec.CommandContext(ctx, c.fleet.binary, args...)
+	cmd.Stdout, cmd.Stderr = cmp.Or[io.Writer](out, &stderr), &stderr
+	if err := cmd.Run(); err != nil {
+		return fmt.Errorf("cairn %s: %w: %s", args[0], err, &stderr)
+	}
+	return nil
+}
+
 // feedCheck returns the check of a consumer of "cairn changes".
 func (c *campaign) feedCheck() durability.Check {
-	run := func(ctx context.Context, out io.Writer, args ...string) error {
-		var stderr strings.Builder
-		cmd := exec.CommandContext(ctx, c.fleet.binary, args...)
-		cmd.Stdout, cmd.Stderr = out, &stderr
-		if err := cmd.Run(); err != nil {
-			return fmt.Errorf("cairn %s: %w: %s", args[0], err, &stderr)
-		}
-		return nil
-	}
 	return &feedcheck.Check{
 		Members: c.cluster.Addrs()[:c.fleet.shards], Logf: c.logf,
 		Follow: func(ctx context.Context, addr, from string, once bool, out io.Writer) error {
-			return run(ctx, out, "changes", addr, "--from", from, "--resync", fmt.Sprint("--once=", once))
+			return c.runCairn(ctx, out, "changes", addr, "--from", from, "--resync", fmt.Sprint("--once=", once))
 		},
 		Export: func(ctx context.Context, addr string, out io.Writer) error {
-			return run(ctx, out, "export", addr, "--no-snapshot")
+			return c.runCairn(ctx, out, "export", addr, "--no-snapshot")
 		},
+	}
+}
+
+// standbyCheck returns the check of the standby cluster that has a node at site.
+func (c *campaign) standbyCheck(site string) durability.Check {
+	return &feedcheck.Standby{
+		Members: c.cluster.Addrs()[:c.fleet.shards], Logf: c.logf,
+		Run: func(ctx context.Context, addr string) error {
+			return c.runCairn(ctx, nil, "standby", "run", addr, site)
+		},
+		Compare: func(ctx context.Context, addr string) error { return c.runCairn(ctx, nil, "compare", addr, site) },
 	}
 }

@@ -47,6 +47,7 @@ func runSeeds(t *testing.T, count uint64, args func(seed uint64) []string) {
 				run := startRun(t, s, layouts[seed%3], seed, cmp.Or(*onlyFaults, faults), args(seed)...)
 				if soak.Enabled || *seedRange != "" {
 					addFeedCheck(s, run)
+					addStandbyCheck(t, s, run)
 				}
 				for range 2 {
 					if _, err := run.RandomRound(t.Context()); err != nil {

@@ -187,7 +187,7 @@ func (h *histories) Begin(_ context.Context, lossless bool) (stop func() error) 
 		return func() error { return nil }
 	}
 	h.seed++ // the names of the keys depend on it
-	h.load = startWorkload(h.sim.t, h.sim.nodes, h.seed, 3)
+	h.load = startWorkload(h.sim.t, h.sim.nodes[:durability.Machines], h.seed, 3)
 	return func() error { h.load.stop(); return nil }
 }
 

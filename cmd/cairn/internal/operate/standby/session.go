@@ -31,9 +31,9 @@ type session struct {
 	lastContact atomic.Pointer[time.Time] // with the source
 	problem     atomic.Pointer[string]    // see progress.Problem
 
-	definitionsMu sync.Mutex
+	definitionsMu wake.Mutex
 
-	mu            sync.Mutex // orders the saves
+	mu            wake.Mutex // orders the saves
 	last          progress
 	completeUntil time.Time
 	shards        []string // that have stored last

@@ -40,7 +40,7 @@ type importMode struct {
 type guard struct {
 	importing atomic.Bool // the node has been in import mode since then
 
-	mu   sync.Mutex
+	mu   wake.Mutex
 	conn *wire.Conn
 }
 
