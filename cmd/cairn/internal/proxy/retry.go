@@ -3,6 +3,7 @@ package proxy
 import (
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/remote"
@@ -48,7 +49,7 @@ func (s *session) isRejection(o *op, text string) bool {
 	case remote.ScriptErrorCode:
 		return o.effect&runsScript != 0
 	case "READONLY":
-		return s.cluster.view.Load().Cluster
+		return s.cluster.view.Load().Cluster && !strings.HasPrefix(text, resp.ErrStandby)
 	case "TRYAGAIN", "CLUSTERDOWN", "LOADING":
 		return o.effect&coordinates == 0 || text == resp.ErrClusterDown || text == resp.ErrSuperseded || text == resp.ErrLoading
 	}

@@ -188,7 +188,7 @@ func (c *Client) route(ctx context.Context, slot uint16, send func(wire.Hop) (wi
 			return v, nil
 		case code == "ASK":
 			return v, nil
-		case code == "READONLY" && !c.isCluster(): // no other node can be found
+		case code == "READONLY" && (!c.isCluster() || v.Text == resp.ErrStandby): // no other node can be found
 			return v, remote.Permanent(err)
 		}
 		return v, err
