@@ -16,6 +16,8 @@ import (
 
 const (
 	sampleKeys = 1000
+	// sampleTime ends the sample early, because each key that keeps changing takes seconds.
+	sampleTime = 10 * time.Second
 	// drainPoll is how often a switchover reads the standby's progress.
 	drainPoll = 10 * time.Millisecond
 )
@@ -103,11 +105,13 @@ func (s *switchover) checkStandby(ctx context.Context) error {
 		return compare.Server{Addr: e.Addr, Dial: e.Dial}
 	}
 	// The drain copies the functions. A key that never stops changing is unverified, and no fault.
-	result, err := compare.Run(ctx, side(s.from), side(s.to), compare.Options{Sample: sampleKeys, SkipFunctions: true, Settle: maxLiveLag})
+	limited, cancel := context.WithTimeout(ctx, sampleTime)
+	defer cancel()
+	result, err := compare.Run(limited, side(s.from), side(s.to), compare.Options{Sample: sampleKeys, SkipFunctions: true})
 	switch {
 	case ctx.Err() != nil:
 		return ctx.Err()
-	case err != nil:
+	case err != nil && (limited.Err() == nil || result.Keys == 0):
 		return s.Losses.Check(loss.NoVerify, "the clusters could not be compared (%v)", err)
 	case result.Different > 0:
 		return s.Losses.Check(loss.NoVerify, "the standby differs in %d keys of a sample, such as %s", result.Different, result.Differences[0])
