@@ -24,6 +24,7 @@ type expiries struct {
 	bounds    [keys.Slots / boundSlots]atomic.Pointer[expiryBound] // see dueSlots
 	off       atomic.Bool
 	suspended atomic.Bool  // see SuspendExpiry
+	delegated atomic.Bool  // see DelegateExpiry
 	paused    atomic.Int64 // deletion is paused until this time, in unix milliseconds
 	// postponed is set once a read error has made an entry of earliest too late, or unknown.
 	postponed atomic.Bool

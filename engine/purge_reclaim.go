@@ -29,7 +29,7 @@ func (o *ReclaimOptions) delays(slot uint16) bool {
 // fields, flushed databases, dead sub-keys, and the remains that Options.Scrubber finds in live
 // values; see docs/internals/erasure.md for what those may retain. It returns the log offset after
 // the deletions, for PurgeTo. A follower gets ErrReplica. It waits for running slot imports, and
-// while expiry is paused or suspended.
+// while expiry is paused or suspended, except as DelegateExpiry describes.
 func (s *Store) Reclaim(ctx context.Context, o ReclaimOptions, progress func(PurgeProgress)) (Offset, error) {
 	err := s.runPurge(ctx, progress, func(p *purge) error {
 		p.step, p.reclaim = PurgeReclaim, o
@@ -75,7 +75,7 @@ func (p *purge) expire() error {
 		}
 		due := func() bool {
 			at := s.expiries.earliest[slot].Load()
-			return at != 0 && at < now
+			return at != 0 && at < now && !s.expiries.delegated.Load()
 		}
 		if !due() {
 			continue

@@ -56,7 +56,9 @@ func (p *purge) scrubKey(e *expirer, k Key, pace func() error) error {
 		t := e.t
 		t.Lock([]uint16{k.Slot}, true)
 		defer t.Discard()
-		if p.s.slots[k.Slot].importing != nil || e.stopped(t.Now()) || p.reclaim.delays(k.Slot) {
+		delegated := p.s.expiries.delegated.Load()
+		stopped := e.stopped(t.Now()) && (!delegated || p.s.expiries.paused.Load() > t.Now())
+		if p.s.slots[k.Slot].importing != nil || stopped || p.reclaim.delays(k.Slot) {
 			return false, nil
 		}
 		r, found, err := t.Get(k)
@@ -65,9 +67,9 @@ func (p *purge) scrubKey(e *expirer, k Key, pace func() error) error {
 		}
 		var scrubber Scrubber
 		if found {
-			scrubber = p.s.o.Scrubber(r, !p.reclaim.KeepLinks)
+			scrubber = p.s.o.Scrubber(r, !p.reclaim.KeepLinks && !delegated)
 		}
-		if scrubber == nil { // the key has changed since the scan
+		if scrubber == nil { // the key has changed since the scan, or only has a link that is kept
 			from = nil
 			return true, nil
 		}

@@ -15,6 +15,11 @@ import (
 // StandbyFormat is the data format that introduced the progress of a standby.
 const StandbyFormat = datadir.LargeDeltaFormat
 
+// DelegateExpiry specifies whether a suspension of expiry is permanent, because another cluster
+// deletes the keys. A purge then does not wait for its end, and leaves expired keys and links to
+// missing keys to that cluster. For the server.
+func (s *Store) DelegateExpiry(on bool) { s.expiries.delegated.Store(on) }
+
 // StandbyProgress returns the value stored by SetStandbyProgress, or nil. The caller must not modify
 // it. For the server.
 func (s *Store) StandbyProgress() []byte {

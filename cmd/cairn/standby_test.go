@@ -170,12 +170,16 @@ func TestStandbyFence(t *testing.T) {
 		}
 	}
 	rejectsClients()
+	if v, err := testnode.StartProxy(t, n).Do("SET", "{k}", "stray"); err != nil || v.Text != resp.ErrStandby {
+		t.Errorf("the proxy: got %v, %v, want READONLY", v, err)
+	}
 
 	// A key that has expired is invisible, but only the writer deletes it.
 	mustDo(t, writer, "CAIRN.STANDBY", "WRITER", generation)
 	mustDo(t, writer, "SET", "{k}expiring", "v", "PX", "1")
 	mustDo(t, writer, "CAIRN.STANDBY", "SAVE", "90000000", "position")
 	awaitOutput(t, n, "(nil)", "GET", "{k}expiring")
+	cairn(t, exitOK, "keys", "purge", n.Addr(), "--yes") // it must not wait for expiry to resume
 	metrics := loopback(freeRange(t, 1))
 	n.SetArgs("--cluster-enabled", "yes", "--metrics-address", metrics)
 	if err := n.Restart(true); err != nil {
