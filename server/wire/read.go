@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 
 	"github.com/cairndb/cairn/engine/codec"
@@ -42,8 +43,15 @@ func readValue(r *bufio.Reader, depth int) (Value, error) {
 	return Value{}, fmt.Errorf("wire: unknown reply type %q", line)
 }
 
+// readLine returns a line that is valid until the next read.
 func readLine(r *bufio.Reader) ([]byte, error) {
-	line, err := r.ReadBytes('\n')
+	line, err := r.ReadSlice('\n')
+	if errors.Is(err, bufio.ErrBufferFull) {
+		var rest []byte
+		line = slices.Clone(line)
+		rest, err = r.ReadBytes('\n')
+		line = append(line, rest...)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -66,7 +74,13 @@ func readBulk(r *bufio.Reader, v Value) (Value, error) {
 	if n > maxBulk {
 		return v, fmt.Errorf("wire: bulk of %d bytes", n)
 	}
-	b, err := codec.ReadBody(r, nil, n+2, maxBulk+2)
+	var b []byte
+	if n+2 <= r.Buffered() {
+		b, _ = r.Peek(n + 2)
+		_, err = r.Discard(n + 2) // b stays valid until the next read
+	} else {
+		b, err = codec.ReadBody(r, nil, n+2, maxBulk+2)
+	}
 	if err != nil {
 		return v, err
 	}
@@ -93,6 +107,8 @@ func readAggregate(r *bufio.Reader, v Value, depth int) (Value, error) {
 	if v.Kind == '%' || v.Kind == '|' {
 		n *= 2
 	}
+	const trustedLength = 1024 // a longer aggregate gets memory as its elements arrive
+	v.Elems = slices.Grow(v.Elems, min(n, trustedLength))
 	for i := 0; i < n; i++ {
 		e, err := readValue(r, depth-1)
 		if err != nil {
