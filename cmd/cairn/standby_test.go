@@ -272,6 +272,17 @@ func TestStandbySwitchover(t *testing.T) {
 	if run.ProcessState.ExitCode() != exitFailure || !strings.Contains(run.output(), standby.ErrSuperseded.Error()) {
 		t.Errorf("the earlier run has ended with %v: %s", run.ProcessState, run.output())
 	}
+
+	// A switchover that has left two standbys is finished by its repetition.
+	generation := setStandbyRole(t, east, "fenced", peer, 3)
+	for _, n := range west {
+		awaitOutput(t, n, `drained\":`+generation, "--this-node", "CAIRN.STANDBY", "PROGRESS")
+	}
+	setStandbyRole(t, east, "standby", peer, 4)
+	fails(t, "first address must be the active", "standby", "switchover", west[0].Addr(), east[0].Addr(), "--yes")
+	succeeds(t, "standby", "switchover", east[0].Addr(), west[0].Addr(), "--yes")
+	cairn(t, exitOK, "cli", west[0].Addr(), "SET", "after", "resumed")
+	awaitEqual(t, west[0], east[0])
 }
 
 func TestStandbyCopiesDefinitions(t *testing.T) {
