@@ -8,9 +8,9 @@ import (
 	"github.com/cairndb/cairn/engine/keys"
 )
 
-// A shard of a standby cluster stores how far it has copied the active cluster, as one opaque value.
-// The value is in the same log as the data, so a shard that loses writes also loses the progress
-// that covers them.
+// A shard of a standby cluster stores how far it has copied the active cluster, as one opaque
+// value. The value is in the same log as the data, so a shard that loses writes also loses the
+// progress that covers them.
 
 // StandbyFormat is the data format that introduced the progress of a standby.
 const StandbyFormat = datadir.LargeDeltaFormat
@@ -20,8 +20,8 @@ const StandbyFormat = datadir.LargeDeltaFormat
 // missing keys to that cluster. For the server.
 func (s *Store) DelegateExpiry(on bool) { s.expiries.delegated.Store(on) }
 
-// StandbyProgress returns the value stored by SetStandbyProgress, or nil. The caller must not modify
-// it. For the server.
+// StandbyProgress returns the value stored by SetStandbyProgress, or nil. The caller must not
+// modify it. For the server.
 func (s *Store) StandbyProgress() []byte {
 	if value := s.standby.Load(); value != nil {
 		return *value
@@ -29,8 +29,8 @@ func (s *Store) StandbyProgress() []byte {
 	return nil
 }
 
-// SetStandbyProgress stores the progress of a standby in a commit of its own, and returns the end of
-// that record. admit is called under the world lock, and can veto the write. For the server.
+// SetStandbyProgress stores the progress of a standby in a commit of its own, and returns the end
+// of that record. admit is called under the world lock, and can veto the write. For the server.
 func (s *Store) SetStandbyProgress(value []byte, admit func() error) (Offset, error) {
 	t := s.NewTxn()
 	defer t.Discard()

@@ -36,8 +36,8 @@ func ParseStandbyRole(name string) (StandbyRole, bool) {
 // RejectsClients reports whether a cluster with the role rejects the writes of clients.
 func (r StandbyRole) RejectsClients() bool { return r >= RoleFenced }
 
-// Standby is a cluster's standby record. It is part of the table, so a primary has applied it before
-// its next lease. Release 1.0.0-rc.1 reads only tables whose record is the zero value.
+// Standby is a cluster's standby record. It is part of the table, so a primary has applied it
+// before its next lease. Release 1.0.0-rc.1 reads only tables whose record is the zero value.
 type Standby struct {
 	Role StandbyRole
 	// Peer is the ID of the other cluster.

@@ -59,8 +59,8 @@ func (n *Node) ReadChanges(ctx context.Context, read func(*engine.Store, *slotma
 	return b, covered, nil
 }
 
-// waitInSync reports whether the primary and its in-sync set have stored the log up to offset, within
-// one primary term.
+// waitInSync reports whether the primary and its in-sync set have stored the log up to offset,
+// within one primary term.
 func (n *Node) waitInSync(ctx, primaryTerm context.Context, store *engine.Store, offset engine.Offset) bool {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

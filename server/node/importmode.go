@@ -92,8 +92,8 @@ func (m *ImportMode) apply() {
 	if m.store != nil {
 		m.store.SuspendExpiry(m.active())
 		m.store.DelegateExpiry(m.standby)
-		// If import connections also suspended eviction, a bulk load would make all writes to a full
-		// cache fail.
+		// If import connections also suspended eviction, a bulk load would make all writes to a
+		// full cache fail.
 		m.store.SuspendEviction(m.configured || m.standby)
 	}
 }

@@ -63,8 +63,8 @@ func (n *Node) applyStandby() {
 }
 
 // SyncStandby returns once this primary has applied a generation of the standby record, and its
-// in-sync set has stored all writes from before that. No node commits a write that the record forbids
-// to the returned slots any more, because a later owner has a later table.
+// in-sync set has stored all writes from before that. No node commits a write that the record
+// forbids to the returned slots any more, because a later owner has a later table.
 func (n *Node) SyncStandby(ctx context.Context, generation uint64) (*slotmap.Set, error) {
 	ctx, cancel := context.WithTimeout(ctx, standbyTimeout)
 	defer cancel()
@@ -112,7 +112,8 @@ type StandbyProgress struct {
 
 const progressHeaderBytes = 16
 
-// StandbyProgress returns the shard's progress. Without one, the times are those of the node's start.
+// StandbyProgress returns the shard's progress. Without one, the times are those of the node's
+// start.
 func (n *Node) StandbyProgress() StandbyProgress {
 	b := n.CurrentStore().StandbyProgress()
 	if len(b) < progressHeaderBytes {

@@ -21,8 +21,8 @@ import (
 // maxProgressBytes bounds the record that a writer logs each second.
 const maxProgressBytes = 4 << 20
 
-// standbyRow returns a subcommand for administrators. Only those with command.Admin are audited; the
-// tool sends the others every few seconds or more often.
+// standbyRow returns a subcommand for administrators. Only those with command.Admin are audited;
+// the tool sends the others every few seconds or more often.
 func standbyRow(name string, arity int, flags command.Flags, run func(*command.Ctx), summary string, args ...arg.Doc) *command.Command {
 	return &command.Command{
 		Name: "cairn.standby|" + name, Arity: arity, Flags: flags | command.Unlocked | command.NoScript | command.NoMulti | command.Stale,
@@ -182,8 +182,8 @@ func standbySave(c *command.Ctx) {
 	})
 }
 
-// standbyCatalog replies with [db, name, value] for each entry. Unlike FT.INFO, it does not count as
-// a use of a temporary index.
+// standbyCatalog replies with [db, name, value] for each entry. Unlike FT.INFO, it does not count
+// as a use of a temporary index.
 func standbyCatalog(c *command.Ctx) {
 	var entries resp.Writer
 	count := 0
@@ -203,8 +203,8 @@ func standbyCatalog(c *command.Ctx) {
 	c.Out.Raw(entries.Buf)
 }
 
-// standbyUsers also lists the users that belong to this site: a copy of them could lock out the tool
-// or the cluster's own nodes.
+// standbyUsers also lists the users that belong to this site: a copy of them could lock out the
+// tool or the cluster's own nodes.
 func standbyUsers(c *command.Ctx) {
 	rules := c.Node.Users.SharedRules()
 	c.Out.Map(2)

@@ -79,8 +79,8 @@ func (c *Cluster) Close() { c.pool.Close() }
 // String returns the address that the user has given.
 func (c *Cluster) String() string { return c.endpoint.Addr }
 
-// asWriter returns a client whose connections may write while the cluster's record has a generation.
-// The caller must close it.
+// asWriter returns a client whose connections may write while the cluster's record has a
+// generation. The caller must close it.
 func (c *Cluster) asWriter(generation uint64) *Cluster {
 	w := &Cluster{ID: c.ID, endpoint: c.endpoint, nodes: c.knownNodes()}
 	w.endpoint.Prepare = func(conn *wire.Conn) error {
@@ -150,7 +150,8 @@ func (c *Cluster) ask(ctx context.Context, fn func(*remote.Conn) error) (first e
 	return first
 }
 
-// primaries returns the addresses of the primaries that have slots, and learns those of all members.
+// primaries returns the addresses of the primaries that have slots, and learns those of all
+// members.
 func (c *Cluster) primaries(ctx context.Context) (primaries []string, err error) {
 	err = c.ask(ctx, func(conn *remote.Conn) error {
 		t, err := conn.Topology(conn.Addr())
@@ -216,8 +217,8 @@ func checkDistinct(a, b *Cluster) error {
 	return nil
 }
 
-// reconcile reads a state that all nodes of a cluster share from both clusters, and calls apply with
-// a connection to the target.
+// reconcile reads a state that all nodes of a cluster share from both clusters, and calls apply
+// with a connection to the target.
 func reconcile[T any](ctx context.Context, source, target *Cluster, read func(*remote.Conn) (T, error), apply func(conn *remote.Conn, wanted, present T) error) error {
 	var wanted T
 	err := source.onFirstPrimary(ctx, func(conn *remote.Conn) (err error) {

@@ -14,7 +14,8 @@ import (
 
 // progress is stored in JSON on each shard of a standby. Every later release must read it.
 type progress struct {
-	// The progress is valid only for these clusters and this term. A restored backup has another ID.
+	// The progress is valid only for these clusters and this term. A restored backup has another
+	// ID.
 	Cluster string `json:"cluster"`
 	Source  string `json:"source"`
 	Term    uint64 `json:"term"`
@@ -25,8 +26,8 @@ type progress struct {
 
 	// State is load.MirrorProgress.State, or empty if all keys have to be copied.
 	State string `json:"state"`
-	// Complete is set once all slots have been copied. A later resync leaves it set, because it only
-	// replaces keys with newer values. The other two are those of load.MirrorProgress.
+	// Complete is set once all slots have been copied. A later resync leaves it set, because it
+	// only replaces keys with newer values. The other two are those of load.MirrorProgress.
 	Complete   bool `json:"complete"`
 	Copying    bool `json:"copying"`
 	Consistent bool `json:"consistent"`
@@ -60,8 +61,9 @@ func (c *Cluster) readProgress(conn *remote.Conn, source string, term uint64) (s
 	return s, err
 }
 
-// progress returns the progress that holds for all shards, which is the oldest. Of two with the same
-// sequence number, that of the later writer is older, because it has resumed from an earlier one.
+// progress returns the progress that holds for all shards, which is the oldest. Of two with the
+// same sequence number, that of the later writer is older, because it has resumed from an earlier
+// one.
 func (c *Cluster) progress(ctx context.Context, source string, term uint64) (saved, error) {
 	all, err := survey(ctx, c, func(conn *remote.Conn) (saved, error) { return c.readProgress(conn, source, term) })
 	if err != nil {
@@ -78,9 +80,10 @@ func (c *Cluster) progress(ctx context.Context, source string, term uint64) (sav
 
 var errLostWrites = errors.New("a shard of the standby has lost writes")
 
-// save stores p on all shards, and returns their IDs. c must be a writer. It fails with errLostWrites
-// rather than conceal that one of the shards in previous lacks the preceding progress. A writer must
-// not repeat a failed call, because a new primary may lack the writes that p covers.
+// save stores p on all shards, and returns their IDs. c must be a writer. It fails with
+// errLostWrites rather than conceal that one of the shards in previous lacks the preceding
+// progress. A writer must not repeat a failed call, because a new primary may lack the writes that
+// p covers.
 func (c *Cluster) save(ctx context.Context, p progress, completeUntil time.Time, previous []string) (shards []string, err error) {
 	text, err := json.Marshal(&p)
 	if err != nil {

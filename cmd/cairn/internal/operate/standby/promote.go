@@ -24,8 +24,8 @@ const (
 // PromoteResult describes a promotion.
 type PromoteResult struct {
 	Promoted bool `json:"promoted"`
-	// CompleteUntil is the time after which the writes of the former active cluster may be missing. It
-	// is zero if the cluster was not a standby, or if the first copy had not finished.
+	// CompleteUntil is the time after which the writes of the former active cluster may be missing.
+	// It is zero if the cluster was not a standby, or if the first copy had not finished.
 	CompleteUntil time.Time `json:"complete_until,omitzero"`
 	// Consistent is set if no transaction is partly applied.
 	Consistent bool `json:"consistent"`

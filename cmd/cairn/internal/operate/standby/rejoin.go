@@ -21,8 +21,8 @@ type RejoinResult struct {
 	Deleted int64 `json:"deleted_keys"`
 }
 
-// Rejoin makes old, which was active before a promotion, a standby of active. It first saves the keys
-// that active may lack to a new file; see saveChanged.
+// Rejoin makes old, which was active before a promotion, a standby of active. It first saves the
+// keys that active may lack to a new file; see saveChanged.
 func Rejoin(ctx context.Context, active, old *Cluster, path string, o Options) (result RejoinResult, err error) {
 	ofActive, ofOld, err := records(ctx, active, old)
 	switch {
