@@ -255,6 +255,7 @@ func TestStandbySwitchover(t *testing.T) {
 		t.Fatal(err)
 	}
 	setStandbyRole(t, east, "fenced", peer, 3)
+	awaitOutput(t, east[0], "READONLY", "CAIRN.ACL", "SETUSER", "undone")
 	fails(t, "rejects writes", "standby", "status", east[0].Addr())
 	fails(t, "accepts writes again", "standby", "switchover", east[0].Addr(), west[0].Addr(), "--yes", "--wait", "200ms")
 	cairn(t, exitOK, "cli", east[0].Addr(), "SET", "after", "canceled")
@@ -301,7 +302,8 @@ func TestStandbyCopiesDefinitions(t *testing.T) {
 		strings.Fields("CAIRN.ACL SETUSER app on >secret ~app:* +get (~other:* +set)"), strings.Fields("CAIRN.ACL SETUSER gone on nopass"))
 	cairn(t, exitOK, "cli", east[0].Addr(), "HSET", "doc:1", "title", "boat", "year", "1990")
 	eventually(t, west[0], "CAIRN.ACL", "SETUSER", "local", "on", "nopass")
-	startStandbyRun(t, east[0].Addr(), west[0].Addr())
+	eventually(t, west[0], strings.Fields("FT.CREATE leftover TEMPORARY 9000 PREFIX 1 doc: SCHEMA title TEXT")...)
+	startStandbyRun(t, east[0].Addr(), west[0].Addr(), "--replace")
 	awaitOutput(t, west[1], "gone", "ACL", "USERS")
 	awaitOutput(t, west[1], "doc:1", "FT.SEARCH", "kept", "boat")
 	awaitOutput(t, west[1], "7", "FCALL_RO", "first", "0")
@@ -395,6 +397,24 @@ func TestStandbyPromoteAndRejoin(t *testing.T) {
 	awaitOutput(t, east[0], "(nil)", "GET", "lost")
 	cairn(t, exitOK, "load", file, "--addr", west[0].Addr(), "--replace")
 	awaitOutput(t, east[0], `"1"`, "HGET", "large", "lost")
+}
+
+// TestStandbyCopiesAgainAfterShardLeaves covers a shard whose slots are reassigned without their keys,
+// which the standby cannot tell from this removal.
+func TestStandbyCopiesAgainAfterShardLeaves(t *testing.T) {
+	testnode.Parallel(t)
+	east, west := createCluster(t, 2, 0), createCluster(t, 3, 0)
+	succeeds(t, "cli", east[0].Addr(), "SET", "foo", "1")
+	run := startStandbyRun(t, east[0].Addr(), west[0].Addr())
+	awaitStandby(t, west[0], standby.Live)
+	run.kill()
+	succeeds(t, "cluster", "remove", west[0].Addr(), west[2].Addr(), "--yes")
+	if out := succeeds(t, "standby", "promote", west[0].Addr(), "--force", "--dry-run"); !strings.Contains(out, "first copy has not finished") {
+		t.Errorf("the standby counts as complete: %s", out)
+	}
+	startStandbyRun(t, east[0].Addr(), west[0].Addr())
+	awaitStandby(t, west[0], standby.Live)
+	awaitEqual(t, east[0], west[0])
 }
 
 // TestStandbyNeedsUpgradedNodes protects the nodes that could not read the Raft table afterwards.

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/cairndb/cairn/cluster/epoch"
 	"github.com/cairndb/cairn/server/acl"
 	"github.com/cairndb/cairn/server/command"
 	"github.com/cairndb/cairn/server/command/arg"
@@ -81,6 +82,11 @@ func texts(args [][]byte) []string {
 func shareUsers(c *command.Ctx, draft func(*acl.Users) ([]*acl.Shared, error), reply func(c *command.Ctx, users int)) {
 	if c.Node.Cluster == nil {
 		c.Out.Error(resp.ErrClusterOff)
+		return
+	}
+	// A standby can have users of its own, but a change during a switchover would be undone.
+	if reply := c.Node.StandbyRejection(c.StandbyWriter); reply != "" && (c.StandbyWriter != 0 || c.Node.Standby().Role == epoch.RoleFenced) {
+		c.Out.Error(reply)
 		return
 	}
 	n, by := c.Node, c.ID

@@ -385,6 +385,10 @@ func (s *migrator) remove(b *batch) error {
 		txn.Discard()
 		return errDemoted
 	}
+	if s.c.Node.StandbyRejection(s.c.StandbyWriter) != "" {
+		txn.Discard()
+		return errors.New("the cluster became a standby during MIGRATE: keys in flight were not deleted from this node and may also exist on the target")
+	}
 	db := s.c.Node.Store.DB(s.c.DB)
 	for i := range b.keys {
 		if k := &b.keys[i]; k.acked && k.DB == db {

@@ -24,6 +24,10 @@ type progress struct {
 	Sequence   uint64 `json:"sequence"`
 	Generation uint64 `json:"generation"`
 
+	// Shards has the IDs of the standby's shards that hold the copy. If one of them has lost all its
+	// slots, they may have been reassigned without their keys.
+	Shards []string `json:"shards,omitempty"`
+
 	// State is load.MirrorProgress.State, or empty if all keys have to be copied.
 	State string `json:"state"`
 	// Complete is set once all slots have been copied. A later resync leaves it set, because it
@@ -46,15 +50,19 @@ type saved struct {
 	progress
 	shard    string
 	age, lag time.Duration
+	// completeUntil is the time of lag on this process's clock, rounded toward the past.
+	completeUntil time.Time
 }
 
 // readProgress returns a shard's progress, which is empty unless it is valid for source and term.
 func (c *Cluster) readProgress(conn *remote.Conn, source string, term uint64) (saved, error) {
+	asked := time.Now()
 	v, err := conn.Must("CAIRN.STANDBY", "PROGRESS")
 	s := saved{
 		shard: v.Field("shard").Text,
 		age:   time.Duration(v.Field("age-ms").Int()) * time.Millisecond, lag: time.Duration(v.Field("lag-ms").Int()) * time.Millisecond,
 	}
+	s.completeUntil = asked.Add(-s.lag)
 	if json.Unmarshal([]byte(v.Field("progress").Text), &s.progress) != nil || s.Cluster != c.ID || s.Source != source || s.Term != term {
 		s.progress = progress{Cluster: c.ID, Source: source, Term: term}
 	}
@@ -72,46 +80,63 @@ func (c *Cluster) progress(ctx context.Context, source string, term uint64) (sav
 	oldest := slices.MinFunc(all, func(a, b saved) int {
 		return cmp.Or(cmp.Compare(a.Sequence, b.Sequence), cmp.Compare(b.Generation, a.Generation))
 	})
+	var shards, holders []string
 	for _, s := range all {
 		oldest.age, oldest.lag = max(oldest.age, s.age), max(oldest.lag, s.lag)
+		if s.completeUntil.Before(oldest.completeUntil) {
+			oldest.completeUntil = s.completeUntil
+		}
+		shards, holders = append(shards, s.shard), append(holders, s.Shards...)
+	}
+	if oldest.Shards = shards; len(without(holders, shards)) > 0 {
+		oldest.State, oldest.Complete, oldest.Consistent, oldest.Drained = "", false, false, 0
 	}
 	return oldest, nil
 }
 
-var errLostWrites = errors.New("a shard of the standby has lost writes")
+var (
+	errLostWrites = errors.New("a shard of the standby has lost writes")
+	errLostShard  = errors.New("a shard has left the standby, so all keys are copied again")
+)
 
-// save stores p on all shards, and returns their IDs. c must be a writer. It fails with
-// errLostWrites rather than conceal that one of the shards in previous lacks the preceding
-// progress. A writer must not repeat a failed call, because a new primary may lack the writes that
-// p covers.
-func (c *Cluster) save(ctx context.Context, p progress, completeUntil time.Time, previous []string) (shards []string, err error) {
+// save stores p on all shards, and returns their IDs. c must be a writer. It fails rather than conceal
+// that one of p.Shards is gone, or lacks the preceding progress. A writer must not repeat a failed
+// call, because a new primary may lack the writes that p covers.
+func (c *Cluster) save(ctx context.Context, p progress, completeUntil time.Time) (shards []string, err error) {
 	text, err := json.Marshal(&p)
 	if err != nil {
 		return nil, err
 	}
-	return survey(ctx, c, func(conn *remote.Conn) (string, error) {
+	shards, err = survey(ctx, c, func(conn *remote.Conn) (string, error) {
 		stored, err := c.readProgress(conn, p.Source, p.Term)
 		if err != nil {
 			return "", err
 		}
-		if stored.Sequence+1 < p.Sequence && slices.Contains(previous, stored.shard) {
+		if stored.Sequence+1 < p.Sequence && slices.Contains(p.Shards, stored.shard) {
 			return "", remote.Permanent(errLostWrites)
 		}
 		_, err = conn.Must("CAIRN.STANDBY", "SAVE", strconv.FormatInt(time.Since(completeUntil).Milliseconds(), 10), string(text))
 		return stored.shard, err
 	})
+	if err == nil && len(without(p.Shards, shards)) > 0 {
+		err = errLostShard
+	}
+	return shards, err
 }
 
 // reset stores the first progress of a term on a fenced cluster, before that becomes a standby.
-func (c *Cluster) reset(ctx context.Context, fenced record, term uint64, state string) error {
+func (c *Cluster) reset(ctx context.Context, source *Cluster, fenced record, term uint64, state string) error {
 	w := c.asWriter(fenced.generation)
 	defer w.Close()
 	p := progress{
 		Cluster: c.ID, Source: fenced.peer, Term: term, Sequence: 1, Generation: fenced.generation,
-		State: state, Complete: state != "", Consistent: state != "",
+		State: state, Complete: state != "", Consistent: state != "", Nodes: source.knownNodes(),
 	}
 	return w.retry(ctx, func() error {
-		_, err := w.save(ctx, p, time.Now(), nil)
+		present, err := w.progress(ctx, p.Source, term)
+		if p.Shards = present.Shards; err == nil {
+			_, err = w.save(ctx, p, time.Now())
+		}
 		return err
 	})
 }

@@ -1,6 +1,7 @@
 package standby
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"sync"
@@ -35,11 +36,12 @@ type PromoteResult struct {
 // whose standby was lost during a switchover.
 func Promote(ctx context.Context, c *Cluster, o Options) (result PromoteResult, err error) {
 	r, err := c.record(ctx)
+	settled := ""
 	switch {
 	case err != nil:
 		return result, err
 	case r.role == epoch.RoleStandby:
-		result, err = checkPromotion(ctx, c, r, o)
+		result, settled, err = checkPromotion(ctx, c, r, o)
 	case r.role == epoch.RoleFenced:
 		result.Consistent = true
 		err = o.Losses.Check(loss.Force, "%s was fenced by a switchover or a rejoin, so its peer may be active", c)
@@ -62,50 +64,55 @@ func Promote(ctx context.Context, c *Cluster, o Options) (result PromoteResult, 
 	if r.role == epoch.RoleStandby {
 		// The writer may have continued until now. Otherwise the earlier result still holds.
 		if p, err := c.progress(ctx, r.peer, r.term); err == nil {
-			result = promotionOf(&p)
+			result = promotionOf(&p, settled)
 		}
 	}
 	result.Promoted = true
 	return result, nil
 }
 
-func promotionOf(p *saved) (result PromoteResult) {
+// promotionOf describes a progress. settled is the state in which the writer has come to rest, if any.
+func promotionOf(p *saved, settled string) (result PromoteResult) {
 	if p.Complete {
-		result.CompleteUntil = time.Now().Add(-p.lag).Truncate(time.Second).UTC()
+		result.CompleteUntil = p.completeUntil.Truncate(time.Second).UTC()
 		// A writer that is gone, or still has a source, may have applied more than it has saved.
-		result.Consistent = p.Consistent && p.age < settleTime && p.lag > settleTime
+		result.Consistent = p.Consistent && p.age < settleTime && p.State == settled
 	}
 	return result
 }
 
 // checkPromotion lets the writer finish, and then checks that the active cluster is lost.
-func checkPromotion(ctx context.Context, c *Cluster, r record, o Options) (PromoteResult, error) {
+func checkPromotion(ctx context.Context, c *Cluster, r record, o Options) (_ PromoteResult, settled string, _ error) {
 	began := time.Now()
+	changed := began
 	p, err := c.progress(ctx, r.peer, r.term)
 	if err != nil {
-		return PromoteResult{}, err
+		return PromoteResult{}, "", err
 	}
 	responds := c.peerResponds(ctx, &p)
-	for changed := began; !responds && p.age < maxLiveLag && time.Since(changed) < settleTime && time.Since(began) < maxSettleTime; {
+	for !responds && p.age < maxLiveLag && settled == "" && time.Since(began) < maxSettleTime {
 		previous := p.State
 		if err = wake.Sleep(ctx, settleTime/10); err == nil {
 			p, err = c.progress(ctx, r.peer, r.term)
 		}
 		if err != nil {
-			return PromoteResult{}, err
+			return PromoteResult{}, "", err
 		}
 		if p.State != previous {
 			changed = time.Now()
+		} else if time.Since(changed) >= settleTime {
+			settled = cmp.Or(p.State, "none")
 		}
 		responds = p.lag < time.Since(began) // the writer may have a route that this process lacks
 	}
 	if responds {
+		settled = ""
 		err = o.Losses.Check(loss.Force, "the active cluster responds, so both would accept writes; cairn standby switchover loses none")
 	}
 	if err == nil && !p.Complete {
 		err = o.Losses.Check(loss.Force, "the first copy has not finished, so keys of any age may be missing or outdated")
 	}
-	return promotionOf(&p), err
+	return promotionOf(&p, settled), settled, err
 }
 
 // peerResponds reports whether a node of the standby's source identifies itself, which needs no

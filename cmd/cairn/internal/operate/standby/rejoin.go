@@ -56,11 +56,11 @@ func Rejoin(ctx context.Context, active, old *Cluster, path string, o Options) (
 	if err = old.enforce(ctx, ofOld); err == nil {
 		result, err = saveChanged(ctx, old, from, path, o.Logf)
 	}
-	if err == nil {
-		err = follow(ctx, active, old, ofActive, ofOld)
-	}
 	if err != nil {
 		return result, fmt.Errorf("%s rejects writes, but is not a standby until you repeat this command: %w", old, err)
+	}
+	if err = follow(ctx, active, old, ofActive, ofOld); err != nil {
+		return result, fmt.Errorf("%s rejects writes, but is not a standby until you repeat this command with another -o: %w", old, err)
 	}
 	result.Rejoined = true
 	o.Logf("Saved %s in %s.", human.Count(result.Saved, "key", "keys"), path)
@@ -89,7 +89,7 @@ func follow(ctx context.Context, active, old *Cluster, ofActive, fenced record) 
 		}
 	}
 	// A canceled switchover may have left a progress for this term.
-	if err := old.reset(ctx, fenced, term, ""); err != nil {
+	if err := old.reset(ctx, active, fenced, term, ""); err != nil {
 		return err
 	}
 	_, err := old.change(ctx, fenced, epoch.RoleStandby, active.ID, term)

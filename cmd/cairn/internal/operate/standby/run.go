@@ -24,7 +24,8 @@ var ErrSuperseded = errors.New("another cairn standby run has taken over")
 
 // runner is the state of Run.
 type runner struct {
-	logf func(format string, args ...any)
+	logf    func(format string, args ...any)
+	replace bool // see load.Mirror.AcceptLoss
 	// claimed is the record with which this process has last become the writer of claimedOn.
 	claimed   record
 	claimedOn *Cluster
@@ -37,7 +38,7 @@ func Run(ctx context.Context, active, standby *Cluster, losses *loss.Policy, log
 	if err := pair(ctx, active, standby, losses); err != nil {
 		return err
 	}
-	r := &runner{logf: logf}
+	r := &runner{logf: logf, replace: losses.Accepts(loss.Replace)}
 	for pause := pollInterval; ; {
 		began := time.Now()
 		err := r.step(ctx, active, standby)
@@ -85,7 +86,7 @@ func (r *runner) step(ctx context.Context, a, b *Cluster) error {
 			return err
 		}
 		r.logOnce(fmt.Sprintf("copying %s to %s", a, b))
-		return copyUntilChange(ctx, a, b, ofA, r.claimed, r.logf)
+		return r.copyUntilChange(ctx, a, b, ofA)
 	case ofA.leads() && ofB.leads():
 		r.logOnce("neither cluster is a standby; waiting for cairn standby rejoin")
 	default:
@@ -136,8 +137,18 @@ func pair(ctx context.Context, active, standby *Cluster, losses *loss.Policy) er
 	if _, err := active.change(ctx, ofActive, epoch.RoleActive, standby.ID, term); err != nil {
 		return err
 	}
-	_, err = standby.change(ctx, ofStandby, epoch.RoleStandby, active.ID, term)
-	return err
+	if ofStandby, err = standby.change(ctx, ofStandby, epoch.RoleStandby, active.ID, term); err != nil {
+		return err
+	}
+	if err := standby.enforce(ctx, ofStandby); err != nil || losses.Accepts(loss.Replace) {
+		return err
+	}
+	// Clients could write until now.
+	if written, err := standby.hasData(ctx); err != nil || !written {
+		return err
+	}
+	err = fmt.Errorf("a client has just written to %s, so it has not become a standby: stop the client, and use cairn standby rejoin --force", standby)
+	return errors.Join(err, standby.activate(ctx, ofStandby, active.ID, term))
 }
 
 func checkReplaceable(ctx context.Context, active, standby *Cluster, losses *loss.Policy) error {
@@ -166,7 +177,7 @@ func (c *Cluster) hasData(ctx context.Context) (bool, error) {
 			return 0, err
 		}
 		search, err := readSearch(conn)
-		return len(databases) + len(libraries) + len(search.indexes) + len(search.dictionaries), err
+		return len(databases) + len(libraries) + len(search.indexes) + len(search.temporary) + len(search.dictionaries), err
 	})
 	total := 0
 	for _, n := range counts {

@@ -11,11 +11,11 @@ import (
 	"github.com/cairndb/cairn/server/wire"
 )
 
-// search holds the definitions of search. Temporary indexes are left out, because they delete their
-// keys when they expire or are dropped.
+// search holds the definitions of search. Temporary indexes delete their keys when they expire, so
+// they are not copied, and the standby's own are dropped.
 type search struct {
-	indexes      []indexdef.Definition
-	dictionaries map[dictionary][]string // the terms
+	indexes, temporary []indexdef.Definition
+	dictionaries       map[dictionary][]string // the terms
 }
 
 type dictionary struct {
@@ -49,7 +49,7 @@ func readSearch(conn *remote.Conn) (search, error) {
 	if err != nil {
 		return s, remote.Permanent(err)
 	}
-	s.indexes, _ = indexdef.SplitTemporary(all)
+	s.indexes, s.temporary = indexdef.SplitTemporary(all)
 	return s, remote.Permanent(indexdef.StoredDictionaries(catalog(v.Elems), func(db int, add []string) error {
 		d := dictionary{db, add[1]}
 		s.dictionaries[d] = append(s.dictionaries[d], add[2:]...)
@@ -59,7 +59,11 @@ func readSearch(conn *remote.Conn) (search, error) {
 
 func copySearch(ctx context.Context, source, target *Cluster) error {
 	err := reconcile(ctx, source, target, readSearch, func(conn *remote.Conn, wanted, present search) error {
-		for _, c := range append(indexChanges(wanted.indexes, present.indexes), dictionaryChanges(wanted, present)...) {
+		var drops []change
+		for _, d := range present.temporary {
+			drops = append(drops, change{d.DB, []string{"FT.DROP", d.Name, "KEEPDOCS"}})
+		}
+		for _, c := range slices.Concat(drops, indexChanges(wanted.indexes, present.indexes), dictionaryChanges(wanted, present)) {
 			_, err := conn.Select(c.db)
 			if err == nil {
 				_, err = conn.Must(c.args...)

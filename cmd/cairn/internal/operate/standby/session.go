@@ -36,23 +36,23 @@ type session struct {
 	mu            wake.Mutex // orders the saves
 	last          progress
 	completeUntil time.Time
-	shards        []string // that have stored last
-	state         string   // as last logged
+	state         string // as last logged
 }
 
 // copyUntilChange resumes the copy from the standby's progress. It returns nil when the source has
 // become a standby.
-func copyUntilChange(ctx context.Context, source, standby *Cluster, ofSource, claimed record, logf func(string, ...any)) error {
+func (r *runner) copyUntilChange(ctx context.Context, source, standby *Cluster, ofSource record) error {
+	claimed, logf := r.claimed, r.logf
 	from, err := standby.progress(ctx, source.ID, claimed.term)
 	if err != nil {
 		return err
 	}
-	s := &session{source: source, target: standby.asWriter(claimed.generation), logf: logf, last: from.progress, completeUntil: time.Now().Add(-from.lag)}
+	s := &session{source: source, target: standby.asWriter(claimed.generation), logf: logf, last: from.progress, completeUntil: from.completeUntil}
 	defer s.target.Close()
 	s.last.Generation, s.last.Drained = claimed.generation, 0
 	s.lastContact.Store(new(time.Now()))
 	s.problem.Store(new(from.Problem))
-	s.mirror = &load.Mirror{Source: source.reachable(), Target: s.target.reachable(), From: from.State, Save: s.saveKeys, Log: logf}
+	s.mirror = &load.Mirror{Source: source.reachable(), Target: s.target.reachable(), From: from.State, AcceptLoss: r.replace, Save: s.saveKeys, Log: logf}
 
 	ctx, cancel := context.WithCancelCause(ctx)
 	var wg sync.WaitGroup
@@ -88,11 +88,12 @@ func (s *session) save(ctx context.Context, update func(*progress)) error {
 	update(&p)
 	p.Sequence++
 	p.Connected, p.Nodes, p.Problem = time.Since(*s.lastContact.Load()) < maxLiveLag, s.source.knownNodes(), *s.problem.Load()
-	shards, err := s.target.save(ctx, p, s.completeUntil, s.shards)
+	shards, err := s.target.save(ctx, p, s.completeUntil)
 	if err != nil {
 		return err
 	}
-	s.last, s.shards = p, shards
+	s.last = p
+	s.last.Shards = shards
 	if state := (&saved{progress: p, lag: time.Since(s.completeUntil)}).state(); state != s.state {
 		s.state = state
 		s.logf("%s is %s", s.target, state)

@@ -164,7 +164,7 @@ func (s *switchover) prepareReversal(ctx context.Context, fenced, ofTo record) e
 	case !now.follows(s.from) || now.term != ofTo.term:
 		return errors.New("another command has changed the role of the standby")
 	}
-	return s.from.reset(ctx, fenced, fenced.term+1, state)
+	return s.from.reset(ctx, s.to, fenced, fenced.term+1, state)
 }
 
 func (s *switchover) awaitDrain(ctx context.Context, fenced, ofTo record) error {

@@ -29,6 +29,8 @@ type Mirror struct {
 	Scope          remote.Scope
 	// From is a MirrorProgress.State, or "" to copy all keys and delete the target's other keys.
 	From string
+	// AcceptLoss lets the target lose the keys of a shard of the source that has lost most of them.
+	AcceptLoss bool
 	// Save, if set, is called from one goroutine, about once a second and promptly during Await. The
 	// target's in-sync sets have then stored what the state covers. An error ends Run.
 	Save func(ctx context.Context, p MirrorProgress) error

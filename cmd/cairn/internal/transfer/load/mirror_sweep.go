@@ -77,7 +77,7 @@ func (r *mirrorRun) sweepOnce(ctx context.Context, slots *wire.Shard, diverged b
 			return fn(db, absent, len(names))
 		})
 	}
-	if diverged {
+	if diverged && !r.AcceptLoss {
 		lost, all := 0, 0
 		err := eachAbsent(func(_ int, absent []string, scanned int) error {
 			lost, all = lost+len(absent), all+scanned

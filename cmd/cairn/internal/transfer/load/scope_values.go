@@ -49,6 +49,6 @@ func (a *applier) reportNamesInValues(args []string) {
 	}
 	if found != "" {
 		a.namesInValues++
-		a.l.report(fmt.Sprintf("warning: the value of %s contains %s, but names inside values are not renamed", quoted(args[idx[0]]), quoted(found)))
+		a.l.report(fmt.Sprintf("note: the value of %s contains %s, but names inside values are not renamed", quoted(args[idx[0]]), quoted(found)))
 	}
 }
