@@ -399,8 +399,8 @@ func TestStandbyPromoteAndRejoin(t *testing.T) {
 	awaitOutput(t, east[0], `"1"`, "HGET", "large", "lost")
 }
 
-// TestStandbyCopiesAgainAfterShardLeaves covers a shard whose slots are reassigned without their keys,
-// which the standby cannot tell from this removal.
+// TestStandbyCopiesAgainAfterShardLeaves covers a shard whose slots are reassigned without their
+// keys, which the standby cannot tell from this removal.
 func TestStandbyCopiesAgainAfterShardLeaves(t *testing.T) {
 	testnode.Parallel(t)
 	east, west := createCluster(t, 2, 0), createCluster(t, 3, 0)

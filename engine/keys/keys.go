@@ -80,8 +80,8 @@ const (
 // MetaOverhead is the length of a meta key without the user key.
 const MetaOverhead = metaLen
 
-// The node-local keys. Except for the database table, the libraries, the catalog, the format and the
-// progress of a standby, they never appear in the log.
+// The node-local keys. Except for the database table, the libraries, the catalog, the format and
+// the progress of a standby, they never appear in the log.
 var (
 	NodePrefix       = []byte{nodePrefix} // common prefix
 	AppliedKey       = []byte{nodePrefix, 'a'}

@@ -39,6 +39,8 @@ const (
 	// EditPending has an ID that is pending for the preceding consumer, its delivery time and its
 	// number of deliveries.
 	EditPending EditOp = "pending"
+	// EditIdempotency has no arguments. It reports a change of the idempotency records.
+	EditIdempotency EditOp = "idempotency"
 )
 
 // Edit is one step of an update.

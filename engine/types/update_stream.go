@@ -19,7 +19,7 @@ type groupUpdate struct {
 	assigned map[uint64][]PendingEntry
 }
 
-// stream omits the idempotency records.
+// stream reports only whether the idempotency records have changed.
 func (u *updater) stream() error {
 	s, err := OpenStream(u.txn, u.key)
 	if err != nil {
@@ -27,14 +27,18 @@ func (u *updater) stream() error {
 	}
 	u.needsWhole = slices.ContainsFunc(u.Ranges, s.hidesChanges)
 	u.add(EditStream, s.first.Append(nil), s.last.Append(nil), s.maxDeleted.Append(nil), strconv.AppendUint(nil, s.added, 10))
-	ofGroups := false
+	ofGroups, ofIdempotency := false, false
 	err = u.each(func(sub []byte) error {
 		ofGroups = ofGroups || hasKind(sub, streamGroups) || hasKind(sub, streamMembers)
+		ofIdempotency = ofIdempotency || hasKind(sub, streamIdempotency)
 		if id, ok := keyID(sub); ok && hasKind(sub, streamEntries) {
 			return u.entry(s, id)
 		}
 		return nil
 	})
+	if ofIdempotency {
+		u.add(EditIdempotency)
+	}
 	if err != nil || !ofGroups {
 		return err
 	}

@@ -40,8 +40,8 @@ const (
 	ErrOOM = "OOM command not allowed when used memory > 'maxmemory'."
 
 	ErrReadOnly = "READONLY You can't write against a read only replica."
-	// ErrStandby is for the clients of a standby cluster, and ErrStaleWriter for a tool that has copied
-	// to it.
+	// ErrStandby is for the clients of a standby cluster, and ErrStaleWriter for a tool that has
+	// copied to it.
 	ErrStandby     = "READONLY This cluster is a standby: write to the active cluster"
 	ErrStaleWriter = "READONLY This connection is not the current writer of a standby cluster"
 	// ErrNotPrimary and ErrNoPrimary are for clients that are not cluster-aware, which look up the

@@ -16,8 +16,8 @@ const (
 	catchUpLimit  = 2 * time.Minute
 )
 
-// Standby is a durability.Check that a standby cluster ends up equal to the cluster. Its writer runs
-// during the faults, and crashes now and then.
+// Standby is a durability.Check that a standby cluster ends up equal to the cluster. Its writer
+// runs during the faults, and crashes now and then.
 type Standby struct {
 	// Run runs "cairn standby run ADDR STANDBY", and Compare "cairn compare ADDR STANDBY".
 	Run, Compare func(ctx context.Context, addr string) error

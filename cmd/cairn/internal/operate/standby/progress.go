@@ -24,8 +24,8 @@ type progress struct {
 	Sequence   uint64 `json:"sequence"`
 	Generation uint64 `json:"generation"`
 
-	// Shards has the IDs of the standby's shards that hold the copy. If one of them has lost all its
-	// slots, they may have been reassigned without their keys.
+	// Shards has the IDs of the standby's shards that hold the copy. If one of them has lost all
+	// its slots, they may have been reassigned without their keys.
 	Shards []string `json:"shards,omitempty"`
 
 	// State is load.MirrorProgress.State, or empty if all keys have to be copied.
@@ -99,9 +99,9 @@ var (
 	errLostShard  = errors.New("a shard has left the standby, so all keys are copied again")
 )
 
-// save stores p on all shards, and returns their IDs. c must be a writer. It fails rather than conceal
-// that one of p.Shards is gone, or lacks the preceding progress. A writer must not repeat a failed
-// call, because a new primary may lack the writes that p covers.
+// save stores p on all shards, and returns their IDs. c must be a writer. It fails rather than
+// conceal that one of p.Shards is gone, or lacks the preceding progress. A writer must not repeat a
+// failed call, because a new primary may lack the writes that p covers.
 func (c *Cluster) save(ctx context.Context, p progress, completeUntil time.Time) (shards []string, err error) {
 	text, err := json.Marshal(&p)
 	if err != nil {

@@ -71,7 +71,8 @@ func Promote(ctx context.Context, c *Cluster, o Options) (result PromoteResult, 
 	return result, nil
 }
 
-// promotionOf describes a progress. settled is the state in which the writer has come to rest, if any.
+// promotionOf describes a progress. settled is the state in which the writer has come to rest, if
+// any.
 func promotionOf(p *saved, settled string) (result PromoteResult) {
 	if p.Complete {
 		result.CompleteUntil = p.completeUntil.Truncate(time.Second).UTC()
@@ -120,7 +121,7 @@ func checkPromotion(ctx context.Context, c *Cluster, r record, o Options) (_ Pro
 func (c *Cluster) peerResponds(ctx context.Context, p *saved) bool {
 	ctx, cancel := context.WithTimeout(ctx, settleTime)
 	defer cancel()
-	pin := wire.PinTo(wire.Proof{Identity: wire.Identity{ClusterID: p.Source}, AllIdentify: true})
+	pin := wire.PinTo(wire.Proof{ClusterID: p.Source, AllIdentify: true})
 	peer := wire.Endpoint{TLS: c.endpoint.TLS, Dialer: c.endpoint.Dialer, Pin: pin}
 	var responds atomic.Bool
 	var wg sync.WaitGroup

@@ -9,6 +9,7 @@ import (
 
 	"github.com/cairndb/cairn/cluster/epoch"
 	"github.com/cairndb/cairn/cmd/cairn/compare"
+	"github.com/cairndb/cairn/cmd/cairn/internal/cli/human"
 	"github.com/cairndb/cairn/cmd/cairn/internal/cli/loss"
 	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/load"
 	"github.com/cairndb/cairn/engine/wake"
@@ -114,7 +115,7 @@ func (s *switchover) checkStandby(ctx context.Context) error {
 	case err != nil && (limited.Err() == nil || result.Keys == 0):
 		return s.Losses.Check(loss.NoVerify, "the clusters could not be compared (%v)", err)
 	case result.Different > 0:
-		return s.Losses.Check(loss.NoVerify, "the standby differs in %d keys of a sample, such as %s", result.Different, result.Differences[0])
+		return s.Losses.Check(loss.NoVerify, "the standby differs in %s of a sample, such as %s", human.Count(result.Different, "key", "keys"), result.Differences[0])
 	}
 	s.Logf("The standby is live, and a sample of its keys matches.")
 	return nil

@@ -37,9 +37,10 @@ type Options struct {
 	Payloads bool
 	// Interval is the longest time between two checkpoints; defaultInterval if it is 0.
 	Interval time.Duration
-	// Stale, if set, returns keys that the consumer wants to receive again. Each gets an OpSet or an
-	// OpDelete, or is covered by a resync. Stale is called between events, and directly before each
-	// checkpoint, whose cursor remembers the keys. It should hold back those beyond room if it can.
+	// Stale, if set, returns keys that the consumer wants to receive again. Each gets an OpSet or
+	// an OpDelete, or is covered by a resync. Stale is called between events, and directly before
+	// each checkpoint, whose cursor remembers the keys. It should hold back those beyond room if it
+	// can.
 	Stale func(room int) []Key
 	// Rescan resyncs all slots, after a cursor in From has shown that the source is the same.
 	Rescan bool

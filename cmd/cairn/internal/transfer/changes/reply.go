@@ -101,7 +101,7 @@ func parseSlots(v wire.Value) *slotmap.Set {
 // editArgs is the least number of arguments of each kind of edit.
 var editArgs = map[types.EditOp]int{
 	types.EditSet: 3, types.EditRemove: 1, types.EditStream: 4, types.EditEntry: 1, types.EditGroup: 3,
-	types.EditAck: 1, types.EditRemoveConsumer: 1, types.EditConsumer: 3, types.EditPending: 3,
+	types.EditAck: 1, types.EditRemoveConsumer: 1, types.EditConsumer: 3, types.EditPending: 3, types.EditIdempotency: 0,
 }
 
 // parseUpdate converts the edits of a key. head has its database, name, type and expiry.
@@ -146,6 +146,8 @@ func addEdit(u *record.Update, op types.EditOp, args []wire.Value) bool {
 		u.Removed = append(u.Removed, args[0].Text)
 	case types.EditStream:
 		u.FirstID, u.Stream = idOf(args[0]), &record.Stream{LastID: idOf(args[1]), MaxDeletedID: idOf(args[2]), EntriesAdded: countOf(args[3])}
+	case types.EditIdempotency:
+		u.OmitsIdempotency = true
 	case types.EditEntry:
 		u.Entries = append(u.Entries, record.Entry{ID: args[0].Text, Fields: wire.Value{Elems: args[1:]}.Strings()})
 	case types.EditGroup:

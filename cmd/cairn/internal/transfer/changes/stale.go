@@ -8,8 +8,8 @@ import (
 	"github.com/cairndb/cairn/engine/keys"
 )
 
-// A key that the consumer reports as stale is deferred like a large value, and is part of the cursor
-// like an incomplete one. A scan of just its hash then supplies its state.
+// A key that the consumer reports as stale is deferred like a large value, and is part of the
+// cursor like an incomplete one. A scan of just its hash then supplies its state.
 
 // staleBatch is the number of scans in a pipeline. Each reply can have a payload of 1 MiB.
 const staleBatch = 64

@@ -14,13 +14,13 @@ import (
 	"github.com/cairndb/cairn/server/wire"
 )
 
-// A migration publishes the prefixes of its scope as the name of a connection to each primary of the
-// target. It does so before it looks for other names, so at least one of two loads sees the other.
-// A user who may not list the clients relies on the check that the scope is empty.
+// A migration publishes the prefixes of its scope as the name of a connection to each primary of
+// the target. It does so before it looks for other names, so at least one of two loads sees the
+// other. A user who may not list the clients relies on the check that the scope is empty.
 
 const (
-	// claimPrefix is followed by a random ID, a colon, and the prefixes in hexadecimal, separated by
-	// commas.
+	// claimPrefix is followed by a random ID, a colon, and the prefixes in hexadecimal, separated
+	// by commas.
 	claimPrefix = "cairn-load:"
 	// claimInterval is how often a name is set again. A connection that has been idle for
 	// abandonedSeconds belongs to a host that has failed.
@@ -37,8 +37,8 @@ type claim struct {
 	conns    map[string]*wire.Conn
 }
 
-// claimScope fails if another migration is writing to a part of the scope. Otherwise it keeps others
-// from doing so until release is called.
+// claimScope fails if another migration is writing to a part of the scope. Otherwise it keeps
+// others from doing so until release is called.
 func claimScope(ctx context.Context, t *target, scope remote.Scope) (release func(), err error) {
 	side := scope.Target()
 	c := &claim{target: t, prefixes: side.Prefixes(), conns: map[string]*wire.Conn{}}

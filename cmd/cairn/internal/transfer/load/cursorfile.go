@@ -12,14 +12,15 @@ import (
 	"slices"
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/remote"
+	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/indexdef"
 	"github.com/cairndb/cairn/cmd/cairn/internal/transfer/keytool"
 	"github.com/cairndb/cairn/engine/fsutil"
 	"github.com/cairndb/cairn/server/glob"
 )
 
-// cursorFile is the content of Migration.CursorFile, in JSON. It lets a load accept a target that has
-// keys, and overwrite or delete them, so it names the target and the scope. Every later release must
-// read this format.
+// cursorFile is the content of Migration.CursorFile, in JSON. It lets a load accept a target that
+// has keys, and overwrite or delete them, so it names the target and the scope. Every later release
+// must read this format.
 type cursorFile struct {
 	Format int    `json:"format"`
 	State  string `json:"state"` // see MirrorProgress
@@ -31,11 +32,36 @@ type cursorFile struct {
 	Scope    string `json:"scope,omitempty"`
 	// Names has pairs of a key and the name that the opposite direction must give it.
 	Names [][2][]byte `json:"names,omitempty"`
+	// Libraries and Indexes are those that the target had before the first copy.
+	Libraries []string    `json:"libraries,omitempty"`
+	Indexes   []indexName `json:"indexes,omitempty"`
+	// ImportMode is set while the load has turned that directive on; see importSwitch.
+	ImportMode bool `json:"import_mode,omitempty"`
 	// CutOver is set once a cutover has succeeded, after which applications may use the target.
 	CutOver bool `json:"cut_over,omitempty"`
 }
 
 const cursorFileFormat = 1
+
+type indexName struct {
+	DB   int    `json:"db"`
+	Name string `json:"name"`
+}
+
+// ownDefinitions returns Libraries and Indexes.
+func (f *cursorFile) ownDefinitions() (libraries []string, indexes []indexdef.Definition) {
+	for _, n := range f.Indexes {
+		indexes = append(indexes, indexdef.Definition{DB: n.DB, Name: n.Name})
+	}
+	return f.Libraries, indexes
+}
+
+func (f *cursorFile) setOwnDefinitions(libraries []string, indexes []indexdef.Definition) {
+	f.Libraries = libraries
+	for _, d := range indexes {
+		f.Indexes = append(f.Indexes, indexName{d.DB, d.Name})
+	}
+}
 
 func describePrefixes(from, to remote.Side) string {
 	return fmt.Sprintf("%q to %q", patternsOf(from), patternsOf(to))
@@ -74,7 +100,7 @@ func (m *Migration) readCursorFile(ctx context.Context, t *target) (cursorFile, 
 	}
 	switch want := m.newCursorFile(ctx, t); {
 	case !slices.ContainsFunc(want.Target, func(id string) bool { return slices.Contains(found.Target, id) }):
-		return found, fmt.Errorf("%s belongs to another target than %s", m.CursorFile, m.Target)
+		return found, fmt.Errorf("%s belongs to another target than %s: use --replace to copy all keys to that one", m.CursorFile, m.Target)
 	case found.Prefixes != want.Prefixes:
 		return found, fmt.Errorf("%s is for a copy of the keys %s, but these flags copy %s", m.CursorFile, found.Prefixes, want.Prefixes)
 	case found.Scope != "" && found.Scope != want.Scope,
@@ -120,12 +146,13 @@ func (m *Migration) checkCursorFiles(ctx context.Context) error {
 // cursorSaver returns a function for Mirror.Save.
 func (s *Session) cursorSaver(ctx context.Context) func(context.Context, MirrorProgress) error {
 	s.cursor = s.newCursorFile(ctx, &s.initial)
+	s.cursor.setOwnDefinitions(s.libraries, s.indexes)
 	return func(_ context.Context, p MirrorProgress) error {
 		inUse := s.inUse.Load()
 		if p.State == s.cursor.State && inUse == s.cursor.CutOver {
 			return nil
 		}
-		s.cursor.State, s.cursor.CutOver = p.State, inUse
+		s.cursor.State, s.cursor.CutOver, s.cursor.ImportMode = p.State, inUse, s.imports.isOn()
 		return s.cursor.write(s.CursorFile)
 	}
 }
@@ -155,7 +182,7 @@ func (m *Migration) reverseCursor(ctx context.Context) (f cursorFile, err error)
 // saveCutover writes the cursor files after a successful cutover.
 func (s *Session) saveCutover(ctx context.Context) error {
 	if s.CursorFile != "" {
-		s.cursor.CutOver = true
+		s.cursor.CutOver, s.cursor.ImportMode = true, false
 		if err := s.cursor.write(s.CursorFile); err != nil {
 			return err
 		}

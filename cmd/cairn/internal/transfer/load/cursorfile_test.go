@@ -5,11 +5,13 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/cairndb/cairn/cmd/cairn/internal/remote"
+	"github.com/cairndb/cairn/tools/poll"
 	"github.com/cairndb/cairn/tools/testnode"
 )
 
@@ -97,4 +99,24 @@ func TestCutoverSeesDeletionsAmongExpiries(t *testing.T) {
 		_, _ = source.Do("EVAL", "for i=1,50 do redis.call('GET','other'..i) end", "0")
 	}))
 	wantError(t, cutoverWithoutGrace(s), "still receiving writes")
+}
+
+func TestResumedCopyCleansUp(t *testing.T) {
+	testnode.Parallel(t)
+	target, source := startPeer(t, testnode.Valkey(t)), testnode.StartCairn(t)
+	run(t, target, "FUNCTION LOAD "+strings.NewReplacer("shop", "own", "price", "f").Replace(library))
+	run(t, source, "FUNCTION LOAD "+library)
+	m := migration(t, source.Addr(), target)
+	m.Replace, m.CursorFile = false, filepath.Join(t.TempDir(), "cursor")
+	s := m.live(t)
+	poll.Until(t, "the cursor is saved", func() bool { return IsInput(m.CursorFile) })
+	if err := s.close(nil); err != nil {
+		t.Fatal(err)
+	}
+	run(t, target, "CONFIG SET import-mode yes") // as after a crash
+	s = m.live(t)
+	run(t, source, "FUNCTION FLUSH", "FUNCTION LOAD "+strings.Replace(library, "shop", "renamed", 1))
+	cutover(t, s)
+	expect(t, target, "FCALL f 0", ":7")
+	expect(t, target, "CONFIG GET import-mode", `*[$"import-mode" $"no"]`)
 }

@@ -115,6 +115,7 @@ func (v *liveVerifier) conclude(ctx context.Context) error {
 			if err := s.copier.finish(ctx); err != nil {
 				return err
 			}
+			v.recount(ctx)
 			return v.finish(ctx)
 		case kind == lastPass && out.differing > 0:
 			return v.mismatch(out)
@@ -122,5 +123,19 @@ func (v *liveVerifier) conclude(ctx context.Context) error {
 			return errors.New("the copy is not verified: flushes, evictions or failovers keep interrupting the comparison")
 		}
 		repairs++
+	}
+}
+
+// recount updates the number of keys, which may have changed since they were all compared. The
+// earlier count remains if the source cannot supply one.
+func (v *liveVerifier) recount(ctx context.Context) {
+	addrs, err := v.session.copier.primaries(ctx)
+	var total, n int64
+	for i := 0; i < len(addrs) && err == nil; i++ {
+		n, err = v.countSourceKeys(ctx, addrs[i])
+		total += n
+	}
+	if err == nil && !v.Scope.IsPartial() {
+		v.compared.Store(total)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"math"
 	"os"
+	"slices"
 	"strconv"
 	"sync/atomic"
 	"time"
@@ -34,6 +35,11 @@ func (s *Session) startFeed() error {
 	f := &feed{Session: s, mirror: m}
 	s.copier = f
 	m.From, m.inUse, m.imports, m.observe = s.resumed.State, s.inUse.Load, s.imports, f.observe
+	if s.resumed.ImportMode { // the earlier run may have been killed
+		for _, addr := range nodes(&s.initial.topology) {
+			s.imports.nodes.Store(addr, nil)
+		}
+	}
 	if s.CursorFile != "" {
 		m.Save = s.cursorSaver(s.ctx)
 	}
@@ -55,7 +61,8 @@ func (s *Session) startFeed() error {
 	s.spawn(func() error {
 		err := m.Run(s.ctx)
 		if errors.Is(err, changes.ErrInvalidCursor) {
-			err = fmt.Errorf("%s is damaged, or belongs to another source: use --replace to copy all keys again", s.CursorFile)
+			err = fmt.Errorf("the cursor is damaged, or %s is not the source that it belongs to, as after the loss of its data; "+
+				"the target is unchanged (--replace discards its keys)", s.Source)
 		}
 		return err
 	})
@@ -79,10 +86,13 @@ func (f *feed) copyDefinitions(ctx context.Context) error {
 	a := &applier{l: l}
 	s := &scanner{Migration: f.Migration, plan: &f.plan, l: l, started: true, yield: a.apply}
 	err = withConn(ctx, f.Source, addrs[0], func(conn *wire.Conn) error { // every node has all of them
-		if err := s.functions(conn); err != nil {
+		if err := s.readIndexes(conn); err != nil {
 			return err
 		}
-		return s.readIndexes(conn)
+		if err := f.deleteDefinitions(l, conn, s.indexes); err != nil {
+			return err
+		}
+		return s.functions(conn)
 	})
 	if permanent, _ := indexdef.SplitTemporary(s.indexes); err == nil {
 		err = IndexRecords(permanent)(a.apply)
@@ -94,6 +104,25 @@ func (f *feed) copyDefinitions(ctx context.Context) error {
 		err = errors.New("the target cannot store the source's search indexes or function libraries (--match '*' copies only the keys)")
 	}
 	return l.Close(err)
+}
+
+// deleteDefinitions deletes the target's copies of the libraries and indexes that a node of the
+// source no longer has.
+func (f *feed) deleteDefinitions(l *Loader, source *wire.Conn, indexes []indexdef.Definition) error {
+	if l.isConfined() || l.failed.Load() > 0 {
+		return nil
+	}
+	list, err := source.Must("FUNCTION", "LIST")
+	if err == nil {
+		err = l.flushFunctionsExcept(slices.Concat(libraryNames(list), f.libraries))
+	}
+	if err != nil && !wire.IsReply(err, "NOPERM") { // the comparison would fail too
+		return err
+	}
+	if err := l.dropIndexesExcept(allDatabases, slices.Concat(indexes, f.indexes)); !wire.IsReply(err, "NOPERM") {
+		return err
+	}
+	return nil
 }
 
 // observe implements Mirror.observe.

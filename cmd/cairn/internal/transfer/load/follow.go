@@ -32,8 +32,8 @@ type Session struct {
 
 	// lastWrite is when the latest write of a client was read. Only drain adds deletions to it.
 	lastWrite atomic.Pointer[time.Time]
-	// deletions counts the changes that expiry or eviction may have caused, and lastDeletion is when
-	// the latest one of a selected key was read.
+	// deletions counts the changes that expiry or eviction may have caused, and lastDeletion is
+	// when the latest one of a selected key was read.
 	lastDeletion atomic.Pointer[time.Time]
 	deletions    atomic.Int64
 	deletionMark *deletionMark // of the previous drain, if it could read the source's counters
@@ -45,8 +45,8 @@ type Session struct {
 // copier moves the data of a Session.
 type copier interface {
 	progress() progress
-	// epoch describes what a comparison depends on, as far as the source and the copy are concerned.
-	// It returns errIncomplete during a copy.
+	// epoch describes what a comparison depends on, as far as the source and the copy are
+	// concerned. It returns errIncomplete during a copy.
 	epoch() (string, error)
 	// primaries returns the source's nodes that are being followed.
 	primaries(context.Context) ([]string, error)

@@ -242,6 +242,14 @@ func (s *importSwitch) turnOn(conn *wire.Conn, addr string) error {
 	return err
 }
 
+// isOn reports whether the directive has to be reset on some node.
+func (s *importSwitch) isOn() bool {
+	for range s.nodes.Range {
+		return true
+	}
+	return false
+}
+
 // reset has no context, because it must also run after an interrupt.
 func (s *importSwitch) reset() (err error) {
 	for addr := range s.nodes.Range {

@@ -178,6 +178,11 @@ func (l *Loader) flushExcept(db int, kept []indexdef.Definition) error {
 	if err := l.wipe(nil, db); err != nil {
 		return err
 	}
+	return l.dropIndexesExcept(db, kept)
+}
+
+// dropIndexesExcept is flushExcept without the deletion of keys.
+func (l *Loader) dropIndexesExcept(db int, kept []indexdef.Definition) error {
 	all, err := l.listIndexes()
 	for _, d := range all {
 		if err == nil && (db == allDatabases || d.DB == db) && !slices.ContainsFunc(kept, d.SameName) {

@@ -129,7 +129,8 @@ type progress struct {
 	lagBytes int64
 	lag      time.Duration
 
-	// incomplete is set until the target has a whole copy, and copying also while a part is repeated.
+	// incomplete is set until the target has a whole copy, and copying also while a part is
+	// repeated.
 	incomplete, copying bool
 	offline, comparing  bool
 }

@@ -3,9 +3,9 @@
 // A source yields Records. An applier translates them for the target (apply.go), and a Loader
 // pipelines the result to the owners of the slots (lane.go). While a log of commands is replayed,
 // only the log may delete keys, so the Loader holds the target in import mode (importmode.go).
-// Migration copies a running server: by SCAN (scan.go), or live (follow.go, cutover.go). A live copy
-// replicates Redis (follower.go), and mirrors Cairn through its change feed (mirror.go).
-// Input (input.go) translates a file for the offline load of package bulk.
+// Migration copies a running server: by SCAN (scan.go), or live (follow.go, cutover.go). A live
+// copy replicates Redis (follower.go), and mirrors Cairn through its change feed (mirror.go). Input
+// (input.go) translates a file for the offline load of package bulk.
 //
 // Dataset (dataset.go) is the source for ordinary files, such as CSV.
 //

@@ -121,6 +121,9 @@ func (m *Migration) prepare(ctx context.Context, t *target, how method) (plan, e
 			return plan{}, err
 		}
 	}
+	if p.resumed.State != "" && !p.resumed.CutOver {
+		p.libraries, p.indexes = p.resumed.ownDefinitions()
+	}
 	if m.Scope.IsPartial() { // the copy fails at a selected key in a database that the target lacks
 		dbs = nil
 	}

@@ -31,18 +31,19 @@ type Mirror struct {
 	From string
 	// AcceptLoss lets the target lose the keys of a shard of the source that has lost most of them.
 	AcceptLoss bool
-	// Save, if set, is called from one goroutine, about once a second and promptly during Await. The
-	// target's in-sync sets have then stored what the state covers. An error ends Run.
+	// Save, if set, is called from one goroutine, about once a second and promptly during Await.
+	// The target's in-sync sets have then stored what the state covers. An error ends Run.
 	Save func(ctx context.Context, p MirrorProgress) error
 	Log  func(format string, args ...any)
 
 	peers []compare.Server // see Migration
-	// inUse, if set, reports whether applications may have written to the target. A resync would undo
-	// their writes.
+	// inUse, if set, reports whether applications may have written to the target. A resync would
+	// undo their writes.
 	inUse func() bool
 	// unverified is set if nothing else would notice that a Cairn target has been replaced.
 	unverified bool
-	// observe, if set, is called with each event of a selected key or a resync, before it is applied.
+	// observe, if set, is called with each event of a selected key or a resync, before it is
+	// applied.
 	observe func(*changes.Event)
 	imports *importSwitch // set by an owner that resets it
 
@@ -77,8 +78,8 @@ type MirrorProgress struct {
 	lag, waiting time.Duration // see changes.Event
 }
 
-// mirrorState is the content of MirrorProgress.State. It is stored in files and on standby clusters,
-// so every later release must read it.
+// mirrorState is the content of MirrorProgress.State. It is stored in files and on standby
+// clusters, so every later release must read it.
 type mirrorState struct {
 	Cursor string `json:"cursor"`
 	// Unswept has the source's slots in which the target may have keys that the source lacks.
@@ -134,7 +135,8 @@ func (m *Mirror) StateNow(ctx context.Context) (string, error) {
 	return s.String(), nil
 }
 
-// processes returns mirrorState.Processes. Cairn confirms that writes are durable, so it needs none.
+// processes returns mirrorState.Processes. Cairn confirms that writes are durable, so it needs
+// none.
 func (m *Mirror) processes(ctx context.Context, t *target) string {
 	if t.rdbVersion == 0 && !m.unverified {
 		return ""
@@ -310,5 +312,5 @@ func rejection(l *Loader) error {
 	if l.failed.Load() == 0 {
 		return nil
 	}
-	return remote.Permanent(fmt.Errorf("the target cannot store the source's data: %s", strings.Join(l.Samples(), "; ")))
+	return remote.Permanent(fmt.Errorf("the target has rejected a write, or lacks its data type: %s", strings.Join(l.Samples(), "; ")))
 }

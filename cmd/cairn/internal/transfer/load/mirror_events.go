@@ -17,13 +17,13 @@ const maxLists = 1 << 18
 type eventWriter struct {
 	a     *applier
 	queue *staleQueue
-	// lists has the indexes of the elements that the target has, for the lists that can get updates.
+	// lists has the indexes of the elements that the target has, for the lists that can get
+	// updates.
 	lists map[staleKey]indexRange
-	// replaying is set while the events may repeat those of an earlier run. If that run has recreated
-	// a missing key with an update, only the key's length shows it.
+	// replaying is set while the events may repeat those of an earlier run. If that run has
+	// recreated a missing key with an update, only the key's length shows it.
 	replaying bool
-	// expiringMembers is set if the members of the target's sets can expire.
-	expiringMembers bool
+	features  features
 
 	// These fields describe a value that arrives in parts.
 	parts    valueWriter
@@ -33,9 +33,12 @@ type eventWriter struct {
 
 func newEventWriter(l *Loader, stale *staleQueue) eventWriter {
 	a := &applier{l: l, live: true}
+	has := func(command string) bool {
+		return l.allPrimaries(func(conn *wire.Conn) (bool, error) { return supports(conn, command) })
+	}
 	return eventWriter{
 		a: a, queue: stale, replaying: true, lists: map[staleKey]indexRange{},
-		expiringMembers: l.allPrimaries(func(conn *wire.Conn) (bool, error) { return supports(conn, "SPERSIST") }),
+		features: features{expiringMembers: has("SPERSIST"), releases: has("XNACK")},
 	}
 }
 
@@ -125,7 +128,7 @@ func (w *eventWriter) update(e *changes.Event) error {
 		return err
 	}
 	id, since := staleKey{u.DB, u.Key}, w.queue.now()
-	b := updateBuilder{key: key, Update: u}
+	b := updateBuilder{key: key, Update: u, features: w.features}
 	ok := true
 	switch u.Type {
 	case record.TypeString:
@@ -138,7 +141,7 @@ func (w *eventWriter) update(e *changes.Event) error {
 			w.lists[staleKey{u.DB, strings.Clone(u.Key)}] = have
 		}
 	default:
-		b.editCollection(w.expiringMembers)
+		b.editCollection()
 	}
 	if !ok {
 		delete(w.lists, id)
@@ -179,7 +182,7 @@ func lacksValue(command, typ string, v wire.Value) bool {
 	case command == "TYPE":
 		return v.Text != typ
 	}
-	return command == "XCLAIM" && len(v.Elems) == 0 // the entry is pending, but has been deleted
+	return command == "XCLAIM" && len(v.Elems) == 0 || command == "XNACK" && v.Int() == 0 // the entry is pending, but has been deleted
 }
 
 // isRepetition reports whether an error means that the target already has a change of a stream.

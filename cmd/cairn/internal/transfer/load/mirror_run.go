@@ -21,8 +21,8 @@ const (
 	saveInterval       = time.Second
 )
 
-// mirrorRun applies the feed with one Loader. A checkpoint becomes Mirror.applied when the target has
-// answered the commands before it, and Mirror.saved when they are durable.
+// mirrorRun applies the feed with one Loader. A checkpoint becomes Mirror.applied when the target
+// has answered the commands before it, and Mirror.saved when they are durable.
 //
 // Unless noted, its fields belong to the goroutine that receives the events.
 type mirrorRun struct {

@@ -105,6 +105,6 @@ func (r *mirrorRun) sweepOnce(ctx context.Context, slots *wire.Shard, diverged b
 	return err
 }
 
-// minLostKeys is the number of keys that the last writes before a takeover may have created, even in
-// a shard that has few others.
+// minLostKeys is the number of keys that the last writes before a takeover may have created, even
+// in a shard that has few others.
 const minLostKeys = 100

@@ -120,8 +120,8 @@ func randomEdit(random *rand.Rand, elements int) string {
 		"?", []string{"hash", "set", "zset", "list", "string", "stream"}[random.IntN(6)]).Replace(forms[random.IntN(len(forms))])
 }
 
-// TestMirrorFollowsEdits has values on both sides of the size that a reply of the feed includes. Its
-// backlogs exceed a batch, so that updates describe values ahead of their elements.
+// TestMirrorFollowsEdits has values on both sides of the size that a reply of the feed includes.
+// Its backlogs exceed a batch, so that updates describe values ahead of their elements.
 func TestMirrorFollowsEdits(t *testing.T) {
 	for name, c := range map[string]struct {
 		elements int
@@ -274,4 +274,17 @@ func TestSweepWaitsForRoom(t *testing.T) {
 			t.Errorf("got %v and %+v, want %d keys", keys, poll, want)
 		}
 	}
+}
+
+func TestMirrorCopiesStreamState(t *testing.T) {
+	testnode.Parallel(t)
+	source, target := testnode.StartCairn(t), testnode.StartCairn(t)
+	fillLarge(t, source, 100)
+	m := startMirror(t, source, target)
+	m.expectEqual()
+	run(t, source, "XREADGROUP GROUP group c COUNT 2 STREAMS stream >", "XNACK stream group FAIL IDS 1 1100001-1")
+	m.expectEqual()
+	first := run(t, source, "XADD stream IDMP producer 1 * a 1").String()
+	m.expectEqual()
+	expect(t, target, "XADD stream IDMP producer 1 * a 1", first)
 }

@@ -14,6 +14,13 @@ type updateBuilder struct {
 	*record.Update
 	key      string // on the target
 	commands [][]string
+	features
+}
+
+// features describes the commands that a target has.
+type features struct {
+	expiringMembers bool // SPERSIST
+	releases        bool // XNACK
 }
 
 func (b *updateBuilder) add(name string, args ...string) {
@@ -66,8 +73,8 @@ func indexOf(e record.Element) int64 {
 var removalCommands = map[string]string{record.TypeHash: "HDEL", record.TypeSet: "SREM", record.TypeZSet: "ZREM"}
 
 // editCollection removes elements last, so that the key does not become empty in between.
-func (b *updateBuilder) editCollection(expiringMembers bool) {
-	if b.Type == record.TypeSet && expiringMembers { // unlike HSET, SADD keeps an expiry
+func (b *updateBuilder) editCollection() {
+	if b.Type == record.TypeSet && b.expiringMembers { // unlike HSET, SADD keeps an expiry
 		for chunk := range slices.Chunk(b.Elements, maxItems) {
 			args := []string{"MEMBERS", decimal(len(chunk))}
 			for _, e := range chunk {
@@ -128,7 +135,7 @@ func (b *updateBuilder) editList(have *indexRange, head int64) bool {
 // entries would make the target reject them, so it is set only if it cannot be.
 func (b *updateBuilder) editStream(exact bool) bool {
 	s := b.Stream
-	if s == nil {
+	if s == nil || b.OmitsIdempotency {
 		return false
 	}
 	settled := exact || len(b.Entries) > 0 && b.Entries[len(b.Entries)-1].ID == s.LastID.String()
@@ -166,6 +173,12 @@ func (b *updateBuilder) editGroup(g *record.GroupUpdate) {
 	}
 	b.addEach(g.Acknowledged, "XACK", g.Name)
 	for _, c := range g.Consumers {
+		if c.Name == "" && c.Seen == 0 && b.releases { // see types.Consumer.IsPlaceholder
+			for _, p := range slices.SortedStableFunc(slices.Values(c.Pending), func(a, b record.Pending) int { return cmp.Compare(a.Delivered, b.Delivered) }) {
+				b.add("XNACK", g.Name, "FAIL", "IDS", "1", p.ID.String(), "RETRYCOUNT", strconv.FormatUint(p.Deliveries, 10), "FORCE")
+			}
+			continue
+		}
 		b.addToGroup("CREATECONSUMER", g.Name, c.Name)
 		for _, p := range c.Pending {
 			b.add("XCLAIM", g.Name, c.Name, "0", p.ID.String(), "TIME", decimal(p.Delivered),

@@ -165,25 +165,11 @@ func (r *replication) cause() error {
 	return nil
 }
 
-// finish also updates the count of keys, which may have changed since they were all compared.
 func (r *replication) finish(ctx context.Context) error {
-	if r.verifier == nil || r.Scope.IsPartial() {
+	if r.verifier == nil || r.Scope.IsPartial() || !r.source.Cluster {
 		return nil
 	}
-	if r.source.Cluster {
-		if err := r.recopyLibraries(ctx); err != nil {
-			return err
-		}
-	}
-	total, known := int64(0), true
-	for _, f := range r.followers {
-		n, err := f.countSourceKeys(ctx) // INFO may be denied
-		total, known = total+n, known && err == nil
-	}
-	if known {
-		r.verifier.compared.Store(total)
-	}
-	return nil
+	return r.recopyLibraries(ctx)
 }
 
 func (r *replication) awaitApplied(ctx context.Context) error {

@@ -14,9 +14,9 @@ import (
 	"github.com/cairndb/cairn/server/wire"
 )
 
-// A confined load shares the target with other applications or sources, so it changes no key outside
-// its scope, and no existing function library. An applier uses the source's names until route, which
-// translates them or fails the command.
+// A confined load shares the target with other applications or sources, so it changes no key
+// outside its scope, and no existing function library. An applier uses the source's names until
+// route, which translates them or fails the command.
 
 var errScopeSearch = errors.New("search indexes cannot be renamed or put in a namespace (--match '*' copies only the keys)")
 
@@ -138,8 +138,8 @@ func (l *Loader) renameLinks(stored string) (_ string, err error) {
 	return string(links.Stored()), err
 }
 
-// namesKeys reports whether a payload names keys that the scope applies to, as the links of a series
-// do.
+// namesKeys reports whether a payload names keys that the scope applies to, as the links of a
+// series do.
 func (a *applier) namesKeys(payload string) bool {
 	return !a.l.Scope.IsZero() && moduleFields(payload, seriesType) != nil && !isUnlinkedSeries(payload)
 }

@@ -22,7 +22,7 @@ func (f *follower) checkSourceLoss(l *Loader, c *sourceCopy, empty bool) error {
 	case empty:
 		return errSourceLostData
 	}
-	sourceKeys, err := f.countSourceKeys(l.ctx)
+	sourceKeys, err := f.session.countSourceKeys(l.ctx, f.link.state().addr)
 	if wire.IsReply(err, "NOPERM") || wire.IsReply(err, "ERR unknown") {
 		return nil
 	} else if err != nil {
@@ -31,9 +31,9 @@ func (f *follower) checkSourceLoss(l *Loader, c *sourceCopy, empty bool) error {
 	return f.checkCopySize(l, 2*sourceKeys)
 }
 
-func (f *follower) countSourceKeys(ctx context.Context) (int64, error) {
+func (m *Migration) countSourceKeys(ctx context.Context, addr string) (int64, error) {
 	var sourceKeys int64
-	err := withConn(ctx, f.session.Source, f.link.state().addr, func(conn *wire.Conn) error {
+	err := withConn(ctx, m.Source, addr, func(conn *wire.Conn) error {
 		info, err := conn.Info("keyspace")
 		for _, counts := range info {
 			var n int64

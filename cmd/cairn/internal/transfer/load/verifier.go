@@ -198,8 +198,8 @@ func (v *verifier) check(ctx context.Context, set keySet, kind passKind, groupsO
 	return v.recopy(ctx, stale)
 }
 
-// mayBeForeign reports whether another client may have written a key that the source has not written
-// during the migration, so that a repair could destroy data.
+// mayBeForeign reports whether another client may have written a key that the source has not
+// written during the migration, so that a repair could destroy data.
 func (v *verifier) mayBeForeign(d compare.Difference) bool {
 	return (d.Kind == compare.Extra || v.inUse != nil && v.inUse()) && !keys.IsStaging(d.Key)
 }

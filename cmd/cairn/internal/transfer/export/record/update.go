@@ -17,6 +17,8 @@ type Update struct {
 	Length int64
 	// FirstID is the ID of a stream's first entry.
 	FirstID types.StreamID
+	// OmitsIdempotency is set if the idempotency records of a stream have changed.
+	OmitsIdempotency bool
 	// GroupUpdates replaces Record.Groups.
 	GroupUpdates []GroupUpdate
 }
