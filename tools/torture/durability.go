@@ -36,7 +36,7 @@ func (c *campaign) checkDurability(ctx context.Context) (err error) {
 		return err
 	}
 	site, err := newFleet(ctx, fleetOptions{
-		binary: c.fleet.binary, dir: filepath.Join(c.fleet.dir, "standby"), shards: 2, defaults: true, timeout: time.Minute, logf: c.logf,
+		binary: c.fleet.binary, dir: filepath.Join(c.fleet.dir, "standby"), shards: 3, defaults: true, timeout: time.Minute, logf: c.logf,
 	})
 	if err != nil {
 		return err
