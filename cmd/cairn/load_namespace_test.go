@@ -30,7 +30,7 @@ func TestLoadIntoNamespace(t *testing.T) {
 	cairn(t, exitOK, "load", target, dump, "--namespace=one")
 	cairn(t, exitOK, "load", target, "--follow=redis://"+source.Addr(), "--scan", "--namespace=two")
 	mentions(t, cairn(t, exitFailure, "load", target, log, "--namespace=two", "--replace", "--dry-run"), "1 of 4 commands failed")
-	mentions(t, cairn(t, exitFailure, "load", target, log, "--namespace=two", "--replace"), "outside the namespace")
+	mentions(t, cairn(t, exitFailure, "load", target, log, "--namespace=two", "--replace"), "outside the load")
 	mentions(t, cairn(t, exitOK, "compare", source.Addr(), target, "--namespace=one"), "3 keys")
 	mentions(t, cairn(t, exitFailure, "compare", source.Addr(), target, "--namespace=two", "--settle=1ms"), "5 different")
 	mentions(t, cairn(t, exitFailure, "compare", source.Addr(), target, "--namespace=two", "--settle=1ms", "--match=z"), `"z": string only in the target`)
@@ -39,5 +39,5 @@ func TestLoadIntoNamespace(t *testing.T) {
 	for _, tag := range []string{"", "{one}", "a*"} {
 		mentions(t, cairn(t, exitUsage, "load", target, dump, "--namespace", tag), "--namespace: the")
 	}
-	mentions(t, cairn(t, exitUsage, "load", dump, "--namespace=one", "--dir", t.TempDir()), "--namespace excludes")
+	mentions(t, cairn(t, exitUsage, "load", dump, "--namespace=one", "--dir", t.TempDir()), "exclude --dir")
 }

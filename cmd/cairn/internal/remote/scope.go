@@ -44,7 +44,9 @@ func (r *Rename) UnmarshalText(text []byte) error {
 	if len(parts) != 2 {
 		return errors.New(`expected FROM=TO; within a prefix, write \= for an equals sign`)
 	}
-	r.From, r.To = string(parts[0]), string(parts[1])
+	if r.From, r.To = string(parts[0]), string(parts[1]); *r == (Rename{}) {
+		return errors.New("FROM and TO are both empty") // an unset shell variable must not widen the scope
+	}
 	return nil
 }
 

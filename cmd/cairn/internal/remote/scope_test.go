@@ -81,7 +81,7 @@ func TestParseRename(t *testing.T) {
 			t.Errorf("%s: got %q, %v; want %q", text, got, err, want)
 		}
 	}
-	for _, text := range []string{"", "a", "a=b=c"} {
+	for _, text := range []string{"", "=", "a", "a=b=c"} {
 		if new(Rename).UnmarshalText([]byte(text)) == nil {
 			t.Errorf("%q is accepted", text)
 		}
