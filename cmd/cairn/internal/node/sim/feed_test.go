@@ -75,7 +75,11 @@ func TestFeedScenarios(t *testing.T) {
 	for i, script := range scripts {
 		t.Run(script, func(t *testing.T) {
 			Run(t, func(t *testing.T, s *Sim) {
-				run := startRun(t, s, layout{3, 2}, uint64(i), "")
+				l := layout{3, 2}
+				if script == "add-shard" { // it needs two spare machines
+					l.shards = 2
+				}
+				run := startRun(t, s, l, uint64(i), "")
 				addFeedCheck(s, run)
 				addStandbyCheck(t, s, run)
 				if _, err := run.ScriptedRound(t.Context(), script); err != nil {
