@@ -83,7 +83,7 @@ func (v modelValue) decode(t *testing.T, texts ...string) (reflect.Value, error)
 
 // samples returns two different texts that v accepts.
 func (v modelValue) samples(t *testing.T) [2]string {
-	for _, pair := range [][2]string{{"1", "2"}, {"1s", "2s"}} {
+	for _, pair := range [][2]string{{"1", "2"}, {"1s", "2s"}, {"a=b", "c=d"}} {
 		if _, err := v.decode(t, pair[0]); err == nil {
 			return pair
 		}
